@@ -95,7 +95,7 @@ impl<N: Node> Cluster<N> {
         S: Debug + 'static,
         H: Hash + 'static,
     {
-        let definition = Definition::new(name, &DEFAULT_FAULTS);
+        let definition = Definition::new(Description::new(name), &DEFAULT_FAULTS);
         let messages = nodes.message_traits();
         Self { definition, kinds: Vec::new(), code_ids: Vec::new(), messages }.with_kind(nodes)
     }
@@ -122,7 +122,7 @@ impl<N: Node> Cluster<N> {
     /// [`REGISTER`](crate::workload::REGISTER). They send their requests to the first kind of node.
     /// elara checks their history, and that they are served again after the faults.
     pub fn clients(mut self, workload: &'static Workload) -> Self {
-        self.definition.edit().workload = Some(workload);
+        self.definition.set_workload(workload);
         self
     }
 
@@ -169,9 +169,8 @@ impl<N: Node> Cluster<N> {
 }
 
 impl<N: Node> System for Cluster<N> {
-    fn description(&self) -> &'static Description {
-        // An empty name in the base description stands for the cluster's own name.
-        self.definition.description(|| Description::new(""))
+    fn description(&self) -> &Arc<Description> {
+        self.definition.description()
     }
 
     fn default_scenario(&self) -> Option<Result<Scenario, ScenarioError>> {
@@ -179,9 +178,7 @@ impl<N: Node> System for Cluster<N> {
     }
 
     fn default_scenario_digest(&self) -> Option<u64> {
-        // Equal descriptions have one address.
-        let description = std::ptr::from_ref(self.description()).addr();
-        Some(Digest::of(&(description, &self.definition.changes, &self.code_ids)))
+        Some(Digest::of(&(&self.definition.changes, &self.code_ids)))
     }
 
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {

@@ -1,19 +1,17 @@
 //! The part of a cluster's definition that Rust nodes and async services share, and the methods of
 //! both builders.
 
-use std::collections::BTreeMap;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::Arc;
 
 use elara_base::system::{
-    Ablation, Assumption, Description, HostProfile, NodeKind, OptionKind, OptionSchema,
-    OwnWorkload, SessionSupport,
+    Ablation, Assumption, Author, Description, HostProfile, NodeKind, OptionKind, OptionSchema,
+    SwarmKind,
 };
+use elara_checkers::Checker;
 use elara_checkers::invariant::{Invariant, StateFormat};
-use elara_checkers::registry::PROGRESS;
-use elara_checkers::{Checker, When};
 use elara_scenario::name_hint;
 use elara_workloads::{WORKLOADS, Workload};
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// A kind of fault that a cluster may have to survive.
 ///
@@ -55,55 +53,42 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// The names of its faults in a swarm.
-    const fn swarm_kinds(self, host: HostProfile) -> &'static [&'static str] {
+    /// The kinds of random faults that it stands for.
+    fn swarm_kinds(self, host: HostProfile) -> Vec<SwarmKind> {
+        use SwarmKind as Kind;
+
         match self {
-            Self::Partition if host.has_tcp => &["partition", "reset-connections"],
-            Self::Partition => &["partition"],
-            Self::LastingCut => &[],
-            Self::Link => &["link"],
-            Self::Pause if host.has_tcp => &["pause", "freeze"],
-            Self::Pause => &["pause"],
-            Self::Crash => &["crash"],
-            Self::PowerFailure => &["power-failure"],
-            Self::Shutdown => &["stop", "upgrade"],
-            Self::ClockSkew => &["clock-step", "clock-drift"],
-            Self::SlowDisk => &["slower"],
-            Self::DiskError => &["sync-failure", "read-error", "write-error", "full", "stalled"],
-            Self::DiskCorruption => &["bit-rot", "misdirected-write", "latent-sectors", "damage"],
-            Self::DiskLoss => &["wipe"],
-            Self::DiskRollback => &["restore"],
-            Self::Reconfigure => &["reconfigure"],
+            Self::Partition if host.has_tcp => {
+                [Kind::PARTITIONS, &[Kind::ResetConnections]].concat()
+            }
+            Self::Partition => Kind::PARTITIONS.to_vec(),
+            Self::LastingCut => Vec::new(),
+            Self::Link => vec![Kind::Link, Kind::SlowLink],
+            Self::Pause if host.has_tcp => vec![Kind::Pause, Kind::Freeze],
+            Self::Pause => vec![Kind::Pause],
+            Self::Crash => vec![Kind::Crash],
+            Self::PowerFailure => Kind::POWER_FAILURES.to_vec(),
+            Self::Shutdown => vec![Kind::Stop, Kind::Upgrade],
+            Self::ClockSkew => vec![Kind::ClockStep, Kind::ClockDrift],
+            Self::SlowDisk => vec![Kind::Slower],
+            Self::DiskError => Kind::DISK_ERRORS.to_vec(),
+            Self::DiskCorruption => {
+                vec![Kind::BitRot, Kind::MisdirectedWrite, Kind::LatentSectors, Kind::Damage]
+            }
+            Self::DiskLoss => vec![Kind::Wipe],
+            Self::DiskRollback => vec![Kind::Restore],
+            Self::Reconfigure => vec![Kind::Reconfigure],
         }
     }
-}
-
-/// The plain data of a definition. Its `Debug` text identifies it.
-#[derive(Debug, Default)]
-#[doc(hidden)]
-pub struct Statements {
-    pub name: &'static str,
-    pub kinds: Vec<NodeKind>,
-    pub survives: Vec<Fault>,
-    pub fault_points: Vec<&'static str>,
-    pub options: Vec<OptionSchema>,
-    /// The name of each safeguard, and what goes wrong without it.
-    pub safeguards: Vec<(&'static str, &'static str)>,
-    pub promises: Option<Vec<&'static str>>,
-    pub workload: Option<&'static Workload>,
-    pub sessions: SessionSupport,
-    pub needs_ordered_links: bool,
-    pub generation_name: Option<&'static str>,
 }
 
 /// Builds a checker for each run.
 type CheckerFactory = dyn Fn() -> Box<dyn Checker> + Send + Sync;
 
 /// All that a builder knows, except the code of the nodes.
-#[derive(Default)]
 #[doc(hidden)]
 pub struct Definition {
-    statements: Statements,
+    description: Arc<Description>,
     invariants: Vec<Invariant>,
     checkers: Vec<Box<CheckerFactory>>,
     pub state_format: StateFormat,
@@ -114,36 +99,68 @@ pub struct Definition {
     /// If set, the definition is *sealed*: further changes would be ignored, so `edit` panics with
     /// this message.
     pub sealed_because: Option<&'static str>,
-    description: OnceLock<&'static Description>,
 }
 
 impl Definition {
+    /// A cluster without any kind of node. `of_host` is the host's part of its description.
     #[must_use]
-    pub fn new(name: &'static str, survives: &[Fault]) -> Self {
-        let statements = Statements { name, survives: survives.to_vec(), ..Statements::default() };
-        Self { statements, ..Self::default() }
+    pub fn new(of_host: Description, survives: &[Fault]) -> Self {
+        let description = Description { author: Author::Builder, kinds: Vec::new(), ..of_host };
+        let mut definition = Self {
+            description: Arc::new(description),
+            invariants: Vec::new(),
+            checkers: Vec::new(),
+            state_format: StateFormat::default(),
+            changes: Vec::new(),
+            without: Vec::new(),
+            sealed_because: None,
+        };
+        for &fault in survives {
+            definition.survive(fault);
+        }
+        definition
     }
 
     #[must_use]
-    pub const fn statements(&self) -> &Statements {
-        &self.statements
+    pub const fn description(&self) -> &Arc<Description> {
+        &self.description
     }
 
-    /// Begins a change, after which the description is derived again.
+    /// Begins a change. Scenarios that exist already keep the old description.
     #[track_caller]
-    pub fn edit(&mut self) -> &mut Statements {
+    pub fn edit(&mut self) -> &mut Description {
         if let Some(reason) = self.sealed_because {
             panic!("{reason}");
         }
-        self.description.take();
-        &mut self.statements
+        Arc::make_mut(&mut self.description)
+    }
+
+    /// Adds a fault to those that the cluster survives.
+    #[track_caller]
+    pub fn survive(&mut self, fault: Fault) {
+        self.assume_no(fault);
+
+        let description = self.edit();
+        description.survives.extend(fault.swarm_kinds(description.host));
+        description.survives_lasting_cuts |= fault == Fault::LastingCut;
+        description.relies_on = assumptions(&description.survives);
+    }
+
+    /// Removes a fault from those that the cluster survives.
+    #[track_caller]
+    pub fn assume_no(&mut self, fault: Fault) {
+        let description = self.edit();
+        let kinds = fault.swarm_kinds(description.host);
+        description.survives.retain(|kind| !kinds.contains(kind));
+        description.survives_lasting_cuts &= fault != Fault::LastingCut;
+        description.relies_on = assumptions(&description.survives);
     }
 
     /// Adds a kind of node.
     #[track_caller]
     pub fn add_kind(&mut self, kind: NodeKind) {
-        if let Err(problem) = check_kind(&kind, &self.statements.kinds) {
-            panic!("the cluster {} makes no sense: {problem}", self.statements.name);
+        if let Err(problem) = check_kind(&kind, &self.description.kinds) {
+            panic!("the cluster {} makes no sense: {problem}", self.description.name);
         }
         self.edit().kinds.push(kind);
     }
@@ -152,12 +169,23 @@ impl Definition {
     /// a sealed definition.
     #[track_caller]
     pub fn edit_kind(&mut self, change: impl FnOnce(&mut NodeKind)) {
-        let mut kind = self.statements.kinds.pop().expect("a cluster has a kind of node");
+        let sealed_because = self.sealed_because.take();
+        let mut kind = self.edit().kinds.pop().expect("a cluster has a kind of node");
         change(&mut kind);
 
-        let sealed_because = self.sealed_because.take();
         self.add_kind(kind);
         self.sealed_because = sealed_because;
+    }
+
+    /// Sets the workload of the scenarios that name none.
+    #[track_caller]
+    pub fn set_workload(&mut self, workload: &'static Workload) {
+        let description = self.edit();
+        description.default_workload = Some(workload.name);
+        description.workloads.clear();
+        if !WORKLOADS.contains(&workload) {
+            description.workloads.push(workload);
+        }
     }
 
     /// Adds a setting that seeds vary.
@@ -174,33 +202,33 @@ impl Definition {
     #[track_caller]
     pub fn add_safeguard(&mut self, name: &'static str, without_it: &'static str) {
         self.check_is_new(name);
-        self.edit().safeguards.push((name, without_it));
+        self.edit().ablations.push(Ablation { name, about: without_it, violates: &[] });
     }
 
     /// Turns a safeguard off in the default scenario. The new change lists all safeguards that are
     /// off, because it replaces any earlier value of `without`.
     #[track_caller]
     pub fn turn_off(&mut self, name: &str) {
-        let names = || self.statements.safeguards.iter().map(|(name, _)| *name);
+        let names = || self.description.ablations.iter().map(|safeguard| safeguard.name);
         let is_known = names().any(|known| known == name);
         assert!(is_known, "there is no safeguard `{name}`; {}", name_hint(name, names()));
 
         if !self.without.iter().any(|off| off == name) {
             self.without.push(name.to_owned());
         }
-        self.changes.push(format!("without={:?}", self.without));
+        self.changes.push(format!("without={}", json!(self.without)));
     }
 
     #[track_caller]
     fn check_is_new(&self, name: &str) {
-        let Statements { options, safeguards, .. } = &self.statements;
+        let Description { options, ablations, .. } = &*self.description;
         let is_taken = options.iter().any(|option| option.name == name)
-            || safeguards.iter().any(|(known, _)| *known == name);
+            || ablations.iter().any(|safeguard| safeguard.name == name);
         assert!(!is_taken, "two settings are called `{name}`; rename one");
     }
 
+    #[track_caller]
     pub fn add_invariant(&mut self, invariant: Invariant) {
-        // The description names the invariants, so it must be derived again.
         self.edit();
         self.invariants.push(invariant);
     }
@@ -210,11 +238,11 @@ impl Definition {
         &self.invariants
     }
 
+    #[track_caller]
     pub fn add_checker<C: Checker + 'static>(
         &mut self,
         build: impl Fn() -> C + Send + Sync + 'static,
     ) {
-        // The description names the checkers, so it must be derived again.
         self.edit();
         self.checkers.push(Box::new(move || Box::new(build())));
     }
@@ -223,104 +251,27 @@ impl Definition {
     pub fn checkers(&self) -> impl Iterator<Item = Box<dyn Checker>> {
         self.checkers.iter().map(|build| build())
     }
-
-    /// The description. `base` returns the host's part of it, and is called only after a change.
-    pub fn description(&self, base: impl FnOnce() -> Description) -> &'static Description {
-        // A scenario keeps its description for ever, and a property test builds its cluster again
-        // for each case. So equal descriptions are leaked only once.
-        static LEAKED: Mutex<BTreeMap<String, &'static Description>> = Mutex::new(BTreeMap::new());
-
-        self.description.get_or_init(|| {
-            let base = base();
-            let checkers = self.checker_names();
-            let key =
-                format!("{:?}", (&self.statements, &checkers, base, base.host, base.other_hosts));
-
-            let mut leaked = LEAKED.lock().unwrap_or_else(PoisonError::into_inner);
-            let derive = || &*Box::leak(Box::new(self.statements.describe(&base, checkers.leak())));
-            *leaked.entry(key).or_insert_with(derive)
-        })
-    }
-
-    /// The checkers that may notice a missing safeguard.
-    fn checker_names(&self) -> Vec<&'static str> {
-        let invariants = self.invariants.iter().map(|invariant| invariant.property);
-        let custom = invariants.chain(self.checkers().map(|checker| checker.property()));
-        let of_workload = self.statements.workload.and_then(Workload::default_level);
-        let properties = custom.chain(of_workload.map(|level| level.property)).chain([PROGRESS]);
-        let checked = properties.filter(|property| property.when != When::Sometimes);
-
-        let mut names = self.statements.promises.clone().unwrap_or_default();
-        names.extend(checked.map(|property| property.name));
-        names.sort_unstable();
-        names.dedup();
-        names
-    }
 }
 
-impl Statements {
-    /// Fills in the host's `base` description with these statements. `checkers` names those that
-    /// may notice a missing safeguard. A description lives for ever, so its parts are leaked.
-    fn describe(&self, base: &Description, checkers: &'static [&'static str]) -> Description {
-        let survives = self.survives.iter().flat_map(|fault| fault.swarm_kinds(base.host));
-        let survives: Vec<&str> = survives.copied().collect();
-
-        let ablation = |&(name, about)| Ablation { name, about, violates: checkers };
-        let own_workload = self.workload.filter(|workload| !WORKLOADS.contains(workload));
-        Description {
-            name: if base.name.is_empty() { self.name } else { base.name },
-            kinds: self.kinds.clone().leak(),
-            survives: survives.leak(),
-            survives_lasting_cuts: self.survives.contains(&Fault::LastingCut),
-            relies_on: self.assumptions().leak(),
-            fault_points: self.fault_points.clone().leak(),
-            options: [base.options, &self.options].concat().leak(),
-            ablations: self.safeguards.iter().map(ablation).collect::<Vec<_>>().leak(),
-            promises: self.promises.clone().map(|promises| &*promises.leak()),
-            workloads: Vec::from_iter(own_workload.map(|own| own as &dyn OwnWorkload)).leak(),
-            sessions: self.sessions,
-            needs_ordered_links: self.needs_ordered_links,
-            generation_name: self.generation_name.unwrap_or(base.generation_name),
-            default_keys: Some(self.default_keys(base).to_string().leak()),
-            ..*base
-        }
+/// The assumptions that rule out the membership and disk faults that a cluster does not survive.
+fn assumptions(survives: &[SwarmKind]) -> Vec<Assumption> {
+    let mut assumptions = Vec::new();
+    if !survives.contains(&SwarmKind::Reconfigure) {
+        assumptions.push(Assumption::FixedMembers);
+    }
+    // A cluster that survives rollbacks assumes nothing about its disks.
+    if survives.contains(&SwarmKind::Restore) {
+        return assumptions;
     }
 
-    /// The assumptions that rule out the membership and disk faults that the cluster does not
-    /// survive.
-    fn assumptions(&self) -> Vec<Assumption> {
-        let survives = |fault| self.survives.contains(&fault);
-        let mut assumptions = Vec::new();
-        if !survives(Fault::Reconfigure) {
-            assumptions.push(Assumption::FixedMembers);
-        }
-        // A cluster that survives rollbacks assumes nothing about its disks.
-        if survives(Fault::DiskRollback) {
-            return assumptions;
-        }
-
-        assumptions.push(match (survives(Fault::DiskLoss), survives(Fault::DiskCorruption)) {
-            (false, false) => Assumption::DurableDisks,
-            (false, true) => Assumption::NoWipedDisks,
-            (true, _) => Assumption::NoRestoredDisks,
-        });
-        assumptions
-    }
-
-    /// The keys that a scenario of this cluster may leave out.
-    fn default_keys(&self, base: &Description) -> Value {
-        let nodes = match &self.kinds[..] {
-            [kind] => json!(kind.count_max),
-            kinds => kinds.iter().map(|kind| (kind.name, kind.count_max)).collect(),
-        };
-        let name = if base.name.is_empty() { self.name } else { base.name };
-
-        let mut keys = json!({ "system": { "kind": name }, "cluster": { "nodes": nodes } });
-        if let Some(workload) = self.workload {
-            keys["workload"] = json!({ "kind": workload.name });
-        }
-        keys
-    }
+    assumptions.push(if survives.contains(&SwarmKind::Wipe) {
+        Assumption::NoRestoredDisks
+    } else if survives.contains(&SwarmKind::BitRot) {
+        Assumption::NoWipedDisks
+    } else {
+        Assumption::DurableDisks
+    });
+    assumptions
 }
 
 /// Checks a kind of node by itself, and against the earlier ones.
@@ -368,7 +319,9 @@ macro_rules! cluster_methods {
         /// Adds kinds of faults to those that the cluster must survive. See
         /// [`Fault`]($crate::system::Fault) for the default ones.
         pub fn survives(mut self, faults: impl IntoIterator<Item = $crate::system::Fault>) -> Self {
-            self.definition.edit().survives.extend(faults);
+            for fault in faults {
+                self.definition.survive(fault);
+            }
             self
         }
 
@@ -379,7 +332,7 @@ macro_rules! cluster_methods {
             faults: impl IntoIterator<Item = $crate::system::Fault>,
         ) -> Self {
             for fault in faults {
-                self.definition.edit().survives.retain(|other| *other != fault);
+                self.definition.assume_no(fault);
             }
             self
         }
@@ -530,7 +483,7 @@ macro_rules! cluster_methods {
 
         /// The protocol's word for a generation in reports, such as `term`, `view` or `epoch`.
         pub fn generation_name(mut self, name: &'static str) -> Self {
-            self.definition.edit().generation_name = Some(name);
+            self.definition.edit().generation_name = name;
             self
         }
 

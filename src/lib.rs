@@ -173,7 +173,6 @@ pub mod history {
 /// [The reference]: https://docs.rs/crate/elara/latest/source/docs/reference/workloads.md
 pub mod workload {
     pub use elara_base::history::{Fails, Function, Phrases, ValueShape};
-    pub use elara_base::system::OwnWorkload;
     pub use elara_checkers::{ClientCall, ClientCalls, VisibilityDeadline};
     pub use elara_workloads::Workload;
     pub use elara_workloads::generator::{Choices, OperationGenerator, RunPlan};
@@ -319,7 +318,12 @@ pub mod scenario {
         system: &dyn crate::system::System,
         json: &str,
     ) -> Result<Scenario, ScenarioError> {
-        Scenario::parse_with(&[system.description()], "scenario", json.as_bytes(), &[])
+        Scenario::parse_with(
+            std::slice::from_ref(system.description()),
+            "scenario",
+            json.as_bytes(),
+            &[],
+        )
     }
 }
 

@@ -57,8 +57,7 @@ impl Checker for Admissions {
 
 /// For real servers and Maelstrom's programs. Nodes in Rust get it with `Cluster::clients`.
 fn main() -> ExitCode {
-    static OWN: [&dyn elara::workload::OwnWorkload; 1] = [&RATE_LIMIT];
-    elara::cli::main(&elara::system::programs_with(&OWN))
+    elara::cli::main(&elara::system::programs_with(&[&RATE_LIMIT]))
 }
 
 #[cfg(test)]

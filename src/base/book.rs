@@ -5,6 +5,8 @@
 
 pub mod lesson;
 
+use std::sync::Arc;
+
 use crate::node::host::Host;
 use crate::system::{Description, SystemConfig};
 
@@ -58,10 +60,10 @@ pub enum PatternOrigin {
 }
 
 /// A shipped system.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct ShippedSystem {
     /// Its description.
-    pub description: &'static Description,
+    pub description: Arc<Description>,
     /// Creates its nodes for a configuration.
     pub host: fn(SystemConfig) -> Box<dyn Host>,
 }

@@ -2,7 +2,7 @@
 //!
 //! Checkers, nemesis, sweeps, the schema of scenario files and `elara explain` read only a
 //! [`Description`], so a user's cluster is treated like the shipped systems. Those write theirs by
-//! hand, and the builder `elara::Cluster` derives one.
+//! hand, and each call of the builder `elara::Cluster` edits one.
 //!
 //! The node factory gets a [`SystemConfig`]: the options from the scenario, and the patterns that
 //! are off.
@@ -14,9 +14,11 @@ pub mod inputs;
 mod kinds;
 mod lower_bound;
 mod node_config;
+mod swarm_kind;
 
 use std::any::Any;
 use std::fmt;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use crate::history::functions;
@@ -27,6 +29,7 @@ pub use crate::system::host_profile::{HostProfile, RunCost, Visibility};
 pub use crate::system::kinds::{AtMost, NodeKind};
 pub use crate::system::lower_bound::{LowerBound, TooLow};
 pub use crate::system::node_config::{NodeConfig, SWITCH};
+pub use crate::system::swarm_kind::SwarmKind;
 
 /// The coverage point of a run in which a node stopped during its recovery. The simulation sets it,
 /// for all systems.
@@ -47,14 +50,17 @@ pub const THREAD_STARVED: &str = "kernel.thread-starved";
 pub const PROGRAM_HOST: &str = "program";
 
 /// The description of a system.
-#[derive(Clone, Copy)]
+#[derive(Clone, PartialEq, Eq)]
+#[allow(unpredictable_function_pointer_comparisons, reason = "copies compare as equal")]
 pub struct Description {
     /// Its name, in kebab-case: the `kind` of the system in a scenario.
     pub name: &'static str,
     /// The system, in a sentence.
     pub about: &'static str,
+    /// Who has written it.
+    pub author: Author,
     /// The options that a scenario can set.
-    pub options: &'static [OptionSchema],
+    pub options: Vec<OptionSchema>,
     /// Client functions that the system defines, besides `read`, `write` and so on. If empty, a
     /// scenario may use any name. The names of built-in functions, such as `append`, `transfer` and
     /// `send`, are rejected.
@@ -67,17 +73,17 @@ pub struct Description {
     /// by default all but those of the workloads `bank` and `kafka`. A scenario that calls another
     /// one is rejected.
     pub standard_functions: &'static [&'static str],
-    /// Your own workloads, which its scenarios can name besides those of elara: `&[&MY_WORKLOAD]`.
-    pub workloads: &'static [&'static dyn OwnWorkload],
+    /// Your own workloads, which its scenarios can name besides those of elara.
+    pub workloads: Vec<&'static dyn OwnWorkload>,
+    /// The name of the workload of a scenario that names none.
+    pub default_workload: Option<&'static str>,
     /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of
     /// each operation is nil.
     pub keys_max: u64,
     /// Its kinds of nodes, with their tolerance; at least one.
-    pub kinds: &'static [NodeKind],
+    pub kinds: Vec<NodeKind>,
     /// Whether its nodes need connections that deliver each message once and in order.
     pub needs_ordered_links: bool,
-    /// For a user's cluster: a JSON object with the keys that its scenarios may leave out.
-    pub default_keys: Option<&'static str>,
     /// The rules of its disks, unless the scenario states others.
     pub file_system: FileSystem,
     /// The nodes that serve clients.
@@ -87,21 +93,21 @@ pub struct Description {
     /// The checkers of the guarantees for clients. They check each run; if one of them has nothing
     /// to check, the run is *unknown*. With `None`, the usual guarantees are checked as far as the
     /// run allows.
-    pub promises: Option<&'static [&'static str]>,
+    pub promises: Option<Vec<&'static str>>,
     /// The checkers of invariants that are specific to this design. They check a run if it has
     /// claims of their kind. (Checkers of invariants that every design must keep always run; do not
     /// list them.)
     pub invariants: &'static [&'static str],
     /// Its assumptions, besides intact disks on a majority of the voters. The nemesis respects
     /// them.
-    pub relies_on: &'static [Assumption],
-    /// The kinds of faults that the system must survive, as named in a swarm (`Nemesis::Swarm`);
-    /// empty: all that are common on its host. A swarm draws only these, unless the scenario names
-    /// other kinds.
-    pub survives: &'static [&'static str],
+    pub relies_on: Vec<Assumption>,
+    /// The kinds of faults that it must survive. A swarm draws only these, unless the scenario
+    /// names other kinds. If there are none, and no builder has written the description, it
+    /// survives all that are common on its host.
+    pub survives: Vec<SwarmKind>,
     /// The fault points in the code of its nodes: see
     /// [`Machine::fault_point`](crate::node::context::Machine::fault_point).
-    pub fault_points: &'static [&'static str],
+    pub fault_points: Vec<&'static str>,
     /// Whether a connected majority keeps working while one-way and partial cuts around it last for
     /// ever. Only then does a swarm leave such cuts in the recovery phase. Raft needs pre-vote and
     /// check-quorum for that.
@@ -112,7 +118,7 @@ pub struct Description {
     /// any coverage point.
     pub coverage_points: &'static [&'static [&'static str]],
     /// The patterns that can be switched off.
-    pub ablations: &'static [Ablation],
+    pub ablations: Vec<Ablation>,
     /// Its protocol's word for a generation, which reports use: `term`, `view`, `ballot` or
     /// `epoch`.
     pub generation_name: &'static str,
@@ -120,13 +126,26 @@ pub struct Description {
     /// The kind of host that runs its nodes.
     pub host: HostProfile,
     /// The hosts that each of its clusters has besides the nodes of the scenario.
-    pub other_hosts: &'static [OtherHost],
+    pub other_hosts: Vec<OtherHost>,
     /// Its texts for `elara explain` and for lessons.
     pub presentation: Presentation,
 }
 
+/// The author of a [`Description`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Author {
+    /// It describes one of the systems that are built from the patterns. elara knows all their
+    /// functions and checkers.
+    Book,
+    /// A user has stated it with the builder of a cluster. Its scenarios may leave out the system,
+    /// the nodes and the workload.
+    Builder,
+    /// It describes a host of real programs, or the nodes of one of elara's own tests.
+    Other,
+}
+
 /// The texts with which `elara explain`, reports and lessons present one of elara's own systems.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Presentation {
     /// Other search terms for it, in kebab-case, such as similar products.
     pub synonyms: &'static [&'static str],
@@ -159,8 +178,18 @@ pub struct OtherHost {
 /// A `Workload` in the description of a system. No other type implements it.
 pub trait OwnWorkload: Any + Sync {}
 
+/// Workloads are statics, so their addresses identify them.
+impl PartialEq for dyn OwnWorkload {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::addr_eq(self, other)
+    }
+}
+
+impl Eq for dyn OwnWorkload {}
+
 /// The default description, for a custom system that has none.
-pub static DEFAULT_DESCRIPTION: Description = Description::new("own");
+pub static DEFAULT_DESCRIPTION: LazyLock<Arc<Description>> =
+    LazyLock::new(|| Arc::new(Description::new("own")));
 
 /// The name of a type of message in its `Debug` text, and the fields that its protocol has: each
 /// with its path, such as `previous.index`, and its name in the protocol.
@@ -178,33 +207,34 @@ impl Description {
     /// A description with defaults for everything but the name. The system is expected to be
     /// linearizable and durable, and to have fixed members.
     #[must_use]
-    pub const fn new(name: &'static str) -> Self {
+    pub fn new(name: &'static str) -> Self {
         Self {
             name,
             about: "A system that is built in code, by a user of the library.",
-            options: &[],
+            author: Author::Other,
+            options: Vec::new(),
             functions: &[],
             arguments: &[],
             standard_functions: &functions::STANDARD,
-            workloads: &[],
+            workloads: Vec::new(),
+            default_workload: None,
             host: HostProfile::RUST_NODES,
             file_system: FileSystem::Posix,
             keys_max: u64::MAX,
-            kinds: &[NodeKind::MAJORITY],
+            kinds: vec![NodeKind::MAJORITY],
             needs_ordered_links: false,
-            default_keys: None,
-            other_hosts: &[],
+            other_hosts: Vec::new(),
             served_by: ServedBy::AnyNode,
             sessions: SessionSupport::None,
             promises: None,
             invariants: &[],
-            relies_on: &[Assumption::FixedMembers],
-            survives: &[],
-            fault_points: &[],
+            relies_on: vec![Assumption::FixedMembers],
+            survives: Vec::new(),
+            fault_points: Vec::new(),
             survives_lasting_cuts: false,
             staleness: |_, _| Duration::from_millis(500),
             coverage_points: &[],
-            ablations: &[],
+            ablations: Vec::new(),
             generation_name: "generation",
             presentation: Presentation::NONE,
         }
@@ -216,11 +246,22 @@ impl Description {
         self.kinds.iter().any(NodeKind::tolerates_losses)
     }
 
-    /// Whether a user has built it with the public builder. False for elara's own systems.
+    /// Whether a user has built it with the public builder.
     #[must_use]
-    pub const fn is_built_by_user(&self) -> bool {
-        // Only the builder sets `default_keys`.
-        self.default_keys.is_some()
+    pub fn is_built_by_user(&self) -> bool {
+        self.author == Author::Builder
+    }
+
+    /// Whether it comes with elara. Any other system may have its own functions and checkers.
+    #[must_use]
+    pub fn is_built_in(&self) -> bool {
+        self.author == Author::Book
+    }
+
+    /// The checkers that it promises by name.
+    #[must_use]
+    pub fn promised(&self) -> &[&'static str] {
+        self.promises.as_deref().unwrap_or_default()
     }
 
     /// Whether any of its nodes take actions.
@@ -243,15 +284,6 @@ impl fmt::Debug for Description {
         f.write_str(self.name)
     }
 }
-
-/// Systems are compared by name.
-impl PartialEq for Description {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
-    }
-}
-
-impl Eq for Description {}
 
 /// Whether the system has sessions, in which it executes each request at most once. This decides
 /// whether clients retry unanswered updates. Reads are always retried, because they change nothing.
@@ -320,7 +352,8 @@ pub struct Ablation {
     pub name: &'static str,
     /// The naive design, and when it fails.
     pub about: &'static str,
-    /// Without the pattern, at least one of these checkers finds a violation.
+    /// Without the pattern, at least one of these checkers finds a violation. If there are none,
+    /// any checker of the system may.
     pub violates: &'static [&'static str],
 }
 
@@ -331,16 +364,8 @@ impl Ablation {
     /// The first column of a table, for a [`Description`]: its ablations, which are the design
     /// patterns that a scenario can switch off.
     #[must_use]
-    pub const fn list<Parts, const N: usize>(table: &[Replacement<Parts>; N]) -> [Self; N] {
-        // A `const fn` cannot call `map`, so a loop overwrites these placeholders.
-        let mut all = [Self { name: "", about: "", violates: &[] }; N];
-        let mut index = 0;
-        while index < N {
-            let (ablation, _) = table[index];
-            all[index] = ablation;
-            index += 1;
-        }
-        all
+    pub fn list<Parts>(table: &[Replacement<Parts>]) -> Vec<Self> {
+        table.iter().map(|(ablation, _)| *ablation).collect()
     }
 }
 

@@ -12,6 +12,8 @@ use std::time::Instant as WallClock;
 
 use clap::Args;
 use elara_base::primitives::time::nanos;
+use elara_checkers::When;
+use elara_checkers::registry::PROGRESS;
 use elara_explore::ablate::{AblateOptions, AblationReport, AblationRow, ablate as run_pairs};
 use elara_report::Exit;
 use elara_run::pool::Pool;
@@ -164,8 +166,7 @@ fn select_jobs<'a>(
         let (mut scenario, system) = program.load_scenario(file, set)?;
         let is_search = scenario.ablations.is_empty();
         if is_search {
-            let ablations = scenario.system.description.ablations;
-            scenario.ablations = ablations.iter().map(PairedRun::for_pattern).collect();
+            scenario.ablations = paired_runs(system, &scenario);
             // The baseline runs must have every pattern on.
             scenario.without.clear();
         }
@@ -178,6 +179,25 @@ fn select_jobs<'a>(
 
     jobs.retain(|job| !job.scenario.ablations.is_empty());
     Ok(jobs)
+}
+
+/// A paired run for each pattern or safeguard that the system can switch off.
+pub fn paired_runs(system: &dyn System, scenario: &Scenario) -> Vec<PairedRun> {
+    // A user's safeguard names no checker, so any of the cluster may notice that it is off.
+    let of_workload = scenario.levels().into_iter().map(|level| level.property);
+    let properties = system.properties().into_iter().chain(of_workload).chain([PROGRESS]);
+    let checked = properties.filter(|property| property.when != When::Sometimes);
+    let promised = system.description().promised().iter().copied();
+    let mut all: Vec<&str> = checked.map(|property| property.name).chain(promised).collect();
+    all.sort_unstable();
+    all.dedup();
+
+    let mut pairs = Vec::new();
+    for pattern in &system.description().ablations {
+        let checkers = if pattern.violates.is_empty() { &all[..] } else { pattern.violates };
+        pairs.push(PairedRun::for_pattern(pattern.name, checkers));
+    }
+    pairs
 }
 
 /// The shipped scenarios, each with only those `ablations` (runs with patterns off) that a name

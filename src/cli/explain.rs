@@ -62,7 +62,7 @@ fn entry_json(entry: &ListEntry, program: &Program<'_>, scenarios: &[(String, Sc
             |ablation: &Ablation| json!({ "pattern": ablation.name, "about": ablation.about });
         let systems = program.descriptions();
         let system = systems.iter().find(|system| system.name == entry.name);
-        let ablations = system.into_iter().flat_map(|system| system.ablations);
+        let ablations = system.into_iter().flat_map(|system| &system.ablations);
         record["ablations"] = ablations.map(ablation).collect();
     }
     record

@@ -9,9 +9,9 @@ use clap::Args;
 use elara_base::command_line::quoted;
 use elara_report::Exit;
 use elara_scenario::Scenario;
-use elara_scenario::expectations::PairedRun;
 use serde_json::Value;
 
+use crate::ablate::paired_runs;
 use crate::new::server::{ExampleServer, new_server};
 use crate::node::program::{Language, new_program};
 use crate::node::{NODE, SERVICE, new_node};
@@ -122,13 +122,12 @@ fn scenario_text(name: &str, program: &Program<'_>) -> Result<String, Failure> {
         return Ok(SCENARIO_TEMPLATE.replacen("\"NAME\"", &Value::from(name).to_string(), 1));
     }
 
-    let Some(default) = program.shipped.first_default_scenario() else {
+    let Some((system, default)) = program.shipped.first_default_scenario() else {
         let problem = "this program has no system for which a scenario could be written";
         return Err(Failure::Other(format!("{problem}; use `--server` or `--node`")));
     };
     let mut scenario = Scenario { name: name.to_owned(), ..default? };
-    let ablations = scenario.system.description.ablations;
-    scenario.ablations = ablations.iter().map(PairedRun::for_pattern).collect();
+    scenario.ablations = paired_runs(system, &scenario);
     Ok(scenario.to_json())
 }
 

@@ -172,7 +172,7 @@ fn ablation_paragraphs(
     let Some(record @ Scenario { failure: Some(failure), .. }) = record else {
         return (paragraphs, None);
     };
-    let system = systems.iter().find(|system| system.description() == record.system.description);
+    let system = systems.iter().find(|system| system.description().name == record.system.name());
     let Some(Ok(run)) = system.map(|system| explain(*system, record, &failure.id.checker)) else {
         return (paragraphs, None);
     };

@@ -9,6 +9,7 @@
 
 use std::env;
 use std::path::Path;
+use std::sync::Arc;
 
 use clap::{Command, CommandFactory};
 use elara_base::book::Pattern;
@@ -55,7 +56,7 @@ pub struct Program<'a> {
 }
 
 impl<'a> Program<'a> {
-    pub fn descriptions(&self) -> Vec<&'static Description> {
+    pub fn descriptions(&self) -> Vec<Arc<Description>> {
         descriptions(self.systems)
     }
 
@@ -170,7 +171,7 @@ impl<'a> Program<'a> {
         self.trust.require(name, scenario, source, &self.terminal)?;
 
         let mut systems = self.systems.iter().copied();
-        let found = systems.find(|system| system.description() == scenario.system.description);
+        let found = systems.find(|system| system.description().name == scenario.system.name());
         let system = found.expect("only scenarios of known systems are read");
         if let Some(notice) = system.machine_notice() {
             self.terminal.notice(notice);
@@ -188,7 +189,7 @@ impl<'a> Program<'a> {
     ) -> Result<&'a dyn System, Failure> {
         let mut simulated =
             self.systems.iter().filter(|system| !system.description().host.has_processes);
-        let found = simulated.find(|system| system.description() == scenario.system.description);
+        let found = simulated.find(|system| system.description().name == scenario.system.name());
         if let Some(system) = found
             && scenario.commands().is_empty()
         {
@@ -264,13 +265,13 @@ pub const fn known_name(pattern: &Pattern) -> KnownName<'static> {
     KnownName { name: pattern.name, synonyms: pattern.synonyms }
 }
 
-pub fn descriptions(systems: &[&dyn System]) -> Vec<&'static Description> {
-    systems.iter().map(|system| system.description()).collect()
+pub fn descriptions(systems: &[&dyn System]) -> Vec<Arc<Description>> {
+    systems.iter().map(|system| system.description().clone()).collect()
 }
 
 /// Whether one of the systems can switch off the pattern of this name.
-pub fn has_ablation(systems: &[&Description], name: &str) -> bool {
-    systems.iter().flat_map(|system| system.ablations).any(|ablation| ablation.name == name)
+pub fn has_ablation(systems: &[Arc<Description>], name: &str) -> bool {
+    systems.iter().flat_map(|system| &system.ablations).any(|ablation| ablation.name == name)
 }
 
 /// The name by which this process was started.
@@ -346,7 +347,8 @@ mod tests {
 
     #[test]
     fn your_own_program_only_shows_examples_that_it_can_run() {
-        let shipped = Shipped { texts: &[], systems: vec![&DEFAULT_DESCRIPTION], clusters: &[] };
+        let shipped =
+            Shipped { texts: &[], systems: vec![DEFAULT_DESCRIPTION.clone()], clusters: &[] };
         let mut command = command("counters", &shipped);
         let mut all_help = command.render_long_help().to_string();
         for subcommand in command.get_subcommands() {

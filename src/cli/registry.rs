@@ -1,5 +1,6 @@
 //! All names for `elara list` and `elara explain`, collected from the tables that define them.
 
+use std::sync::Arc;
 use std::{iter, slice};
 
 use clap::ValueEnum;
@@ -114,7 +115,7 @@ impl ListEntry {
 /// All entries, sorted by kind.
 pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
     let systems = program.descriptions();
-    let mut entries: Vec<ListEntry> = systems.iter().copied().map(system_entry).collect();
+    let mut entries: Vec<ListEntry> = systems.iter().map(|system| system_entry(system)).collect();
     entries.extend(pattern_entries(&systems));
     entries.extend(checker_entries(program));
     entries.extend(FAULTS.iter().map(|spec| fault_entry(spec, program.terminal.width)));
@@ -141,7 +142,7 @@ pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
 }
 
 /// The patterns that these systems have, and everything else that they can switch off.
-fn pattern_entries(systems: &[&'static Description]) -> Vec<ListEntry> {
+fn pattern_entries(systems: &[Arc<Description>]) -> Vec<ListEntry> {
     let is_used = |pattern: &&Pattern| {
         has_ablation(systems, pattern.name)
             || systems.iter().any(|system| system.presentation.patterns.contains(&pattern.name))
@@ -152,7 +153,7 @@ fn pattern_entries(systems: &[&'static Description]) -> Vec<ListEntry> {
     let mut entries: Vec<ListEntry> = PATTERNS.iter().filter(is_used).map(entry).collect();
 
     for system in systems {
-        for ablation in system.ablations {
+        for ablation in &system.ablations {
             if entries.iter().all(|known| known.name != ablation.name) {
                 let about = format!("Without it, in {}: {}", system.name, ablation.about);
                 entries.push(ListEntry::new(EntryKind::Patterns, ablation.name, &about));
@@ -168,7 +169,7 @@ fn system_entry(system: &Description) -> ListEntry {
     if !system.options.is_empty() {
         text += "\n\nOptions, with their defaults:\n";
     }
-    for option in system.options {
+    for option in &system.options {
         text += &format!("  {:<18} {}", option.name, option.about);
         if let Some(default) = default_value(option.kind) {
             text += &format!(" ({})", default.to_string().replace('"', ""));
@@ -330,7 +331,7 @@ mod tests {
     #[test]
     fn descriptions_name_checkers_and_patterns_that_exist() {
         for system in descriptions() {
-            let ablations = system.ablations;
+            let ablations = &system.ablations;
             for ablation in ablations {
                 let listed = PATTERNS.iter().any(|pattern| pattern.name == ablation.name);
                 assert!(listed, "list {} in src/patterns/lib.rs", ablation.name);
@@ -338,7 +339,7 @@ mod tests {
             }
 
             let violated = ablations.iter().flat_map(|ablation| ablation.violates);
-            let promised = system.promises.into_iter().flatten();
+            let promised = system.promised().iter();
             for name in violated.chain(promised).chain(system.invariants) {
                 assert!(checkers::names().contains(name), "{} names {name}", system.name);
             }

@@ -21,7 +21,6 @@ use elara_run::report::{RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
 use elara_run::{expand, run_explained, run_until};
 use elara_scenario::Scenario;
-use elara_scenario::systems::is_built_in;
 use elara_simulation::world::fault::ConcreteFault;
 
 use crate::arguments::program::LogArguments;
@@ -55,7 +54,7 @@ struct Job<'a> {
 impl Job<'_> {
     /// Whether the user's code runs inside this process.
     fn runs_user_code(&self) -> bool {
-        !self.system.description().host.has_processes && !is_built_in(self.system.description())
+        !self.system.description().host.has_processes && !self.system.description().is_built_in()
     }
 
     /// Whether to explain a violation from the first run, instead of running again. A replay of the

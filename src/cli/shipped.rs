@@ -1,5 +1,7 @@
 //! The shipped scenarios are part of the program, so that `elara run NAME` works everywhere.
 
+use std::sync::Arc;
+
 use elara_base::system::Description;
 use elara_run::systems::System;
 use elara_scenario::book::PATTERNS;
@@ -11,7 +13,7 @@ use crate::program::known_name;
 pub struct Shipped<'a> {
     /// The name and the text of each scenario.
     pub texts: &'a [(&'a str, &'a str)],
-    pub systems: Vec<&'static Description>,
+    pub systems: Vec<Arc<Description>>,
     /// The systems whose default scenarios can be run by the system's name.
     pub clusters: &'a [&'a dyn System],
 }
@@ -31,9 +33,11 @@ impl<'a> Shipped<'a> {
         self.parse(name, text).is_some().then_some(text)
     }
 
-    /// The default scenario of the first of the user's clusters.
-    pub fn first_default_scenario(&self) -> Option<Result<Scenario, ScenarioError>> {
-        self.clusters.iter().find_map(|system| system.default_scenario())
+    /// The first of the user's clusters, and its default scenario.
+    pub fn first_default_scenario(
+        &self,
+    ) -> Option<(&'a dyn System, Result<Scenario, ScenarioError>)> {
+        self.clusters.iter().find_map(|&system| Some((system, system.default_scenario()?)))
     }
 
     /// The default scenario of the user's cluster with this name.

@@ -24,7 +24,6 @@ use elara_base::words::losses::{lost_amount, lost_parts, lost_parts_if, shown_pa
 use elara_base::words::{Sentence, Words, format_duration, join_list, log_lines, operations};
 use elara_run::report::RunReport;
 use elara_run::state::{changes, readable};
-use elara_scenario::systems::is_built_in;
 use elara_simulation::world::fault::HELLO;
 use elara_workloads::proof::transaction_number;
 
@@ -240,7 +239,7 @@ impl<'a> Renderer<'a> {
     fn debug_text(&self, number: u64) -> Option<String> {
         let overview = &self.run.overview;
         // The messages of elara's own systems are long, and have names that say enough.
-        let is_named = overview.system.is_some_and(is_built_in) && overview.played.steps.is_none();
+        let is_named = overview.is_of_built_in_system() && overview.played.steps.is_none();
         if is_named || !overview.host().can_be_stepped() {
             return None;
         }
@@ -251,7 +250,7 @@ impl<'a> Renderer<'a> {
 
     /// A timer or deferred work as the node's code names it: `n1's timer Session(n2)`.
     fn timer_name(&self, fired: &Event) -> Option<String> {
-        if self.run.overview.system.is_some_and(is_built_in) {
+        if self.run.overview.is_of_built_in_system() {
             return None;
         }
 

@@ -309,10 +309,11 @@ fn of_many_disks_the_loss_of_the_failing_node_is_shown() {
 
 #[test]
 fn the_result_of_a_client_program_is_not_attributed_to_a_server() {
-    static SERVERS: Description =
-        Description { host: HostProfile::REAL_SERVERS, ..Description::new("servers") };
+    fn servers() -> Description {
+        Description { host: HostProfile::REAL_SERVERS, ..Description::new("servers") }
+    }
     let mut fake = FakeRun::new();
-    fake.run.overview.system = Some(&SERVERS);
+    fake.run.overview.system = Some(servers().into());
     fake.run.overview.waiting.push((NodeId(1), "a client".into()));
     fake.wrong_read();
 

@@ -278,7 +278,7 @@ fn has_failed_setup(run: &RunReport) -> bool {
 fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions) -> SweepReport {
     let description = system.description();
     let coverage_points = description.reachable_coverage_points().map(str::to_owned);
-    let declared = description.promises.into_iter().flatten().chain(description.invariants);
+    let declared = description.promised().iter().chain(description.invariants);
     let invariants = system.invariants().iter().map(|invariant| &invariant.property.name);
     let declared = declared.chain(invariants).map(|checker| {
         let runs = CheckerRuns { is_declared: true, ..CheckerRuns::default() };

@@ -12,6 +12,8 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
+use std::slice;
+use std::sync::Arc;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use std::{env, fs};
@@ -68,11 +70,11 @@ pub fn load(file: &str) -> Scenario {
 #[must_use]
 #[track_caller]
 pub fn load_for(system: &dyn System, file: &str) -> Scenario {
-    read(&[system.description()], file)
+    read(slice::from_ref(system.description()), file)
 }
 
 #[track_caller]
-fn read(systems: &[&'static Description], file: &str) -> Scenario {
+fn read(systems: &[Arc<Description>], file: &str) -> Scenario {
     let bytes = fs::read(file).unwrap_or_else(|error| panic!("cannot read {file}: {error}"));
     Scenario::parse_with(systems, file, &bytes, &[]).unwrap_or_else(|error| panic!("{error}"))
 }

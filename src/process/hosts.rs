@@ -1,12 +1,13 @@
 //! The three ways in which programs are the nodes of a run. Each goes with any workload.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::node::host::Host;
 use elara_base::node::unsynced::FileSystem;
 use elara_base::system::{
     Assumption, Description, HostProfile, OptionKind, OptionSchema, PROGRAM_HOST, Presentation,
-    SystemConfig,
+    SwarmKind, SystemConfig,
 };
 use elara_checkers::Checker;
 use elara_checkers::exit::ExitChecker;
@@ -24,14 +25,14 @@ use crate::servers;
 use crate::servers::checkers::{CommandsSucceed, of_servers};
 use crate::topology::TOPOLOGIES;
 
-/// One of [`MAELSTROM`], [`SERVERS`] and [`SERVICE`], perhaps with further workloads.
-#[derive(Clone, Copy, Debug)]
-pub struct ProgramHost(pub &'static Description);
+/// One of [`maelstrom`], [`servers()`] and [`service`], perhaps with further workloads.
+#[derive(Clone, Debug)]
+pub struct ProgramHost(pub Arc<Description>);
 
 impl ProgramHost {
     /// Creates the nodes of a run. The configuration must have their names.
     #[must_use]
-    pub fn nodes(self, config: &SystemConfig) -> Box<dyn Host> {
+    pub fn nodes(&self, config: &SystemConfig) -> Box<dyn Host> {
         if let Some((deployment, clients)) = config.deployment() {
             return servers::host(deployment, clients);
         }
@@ -53,7 +54,7 @@ impl ProgramHost {
 
     /// Creates the checkers of the programs of a run; without a workload, all that a run can have.
     #[must_use]
-    pub fn own_checkers(self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
+    pub fn own_checkers(&self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
         let host = self.0.host;
         let deployment = config.deployment().map(|(deployment, _)| deployment);
 
@@ -127,65 +128,70 @@ const TOPOLOGY: OptionSchema = OptionSchema {
 };
 
 /// A program for Maelstrom.
-pub static MAELSTROM: Description = Description {
-    about: "A program in any language, as in Maelstrom: `elara run --node COMMAND --workload \
-        NAME`.",
-    options: &[PROGRAM_OPTION, SERVICE_DELAY, TOPOLOGY],
-    generation_name: "term",
-    host: HostProfile::MAELSTROM_PROGRAMS,
-    promises: Some(&["progress"]),
-    relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
-    file_system: FileSystem::Ext4,
-    presentation: Presentation {
-        text: "It reads messages on standard input and writes messages to standard output. Its \
-            folder is elara's disk.",
-        message_names: &[PACKET_NAMES],
-        ..Presentation::NONE
-    },
-    ..Description::new(PROGRAM_HOST)
-};
+#[must_use]
+pub fn maelstrom() -> Description {
+    Description {
+        about: "A program in any language, as in Maelstrom: `elara run --node COMMAND --workload \
+            NAME`.",
+        options: vec![PROGRAM_OPTION, SERVICE_DELAY, TOPOLOGY],
+        generation_name: "term",
+        host: HostProfile::MAELSTROM_PROGRAMS,
+        promises: Some(vec!["progress"]),
+        relies_on: vec![Assumption::FixedMembers, Assumption::NoWipedDisks],
+        file_system: FileSystem::Ext4,
+        presentation: Presentation {
+            text: "It reads messages on standard input and writes messages to standard output. Its \
+                folder is elara's disk.",
+            message_names: &[PACKET_NAMES],
+            ..Presentation::NONE
+        },
+        ..Description::new(PROGRAM_HOST)
+    }
+}
 
 /// Real servers.
-pub static SERVERS: Description = Description {
-    name: "servers",
-    about: "Real servers and their clients: `elara new --server NAME`.",
-    options: &[],
-    host: HostProfile::REAL_SERVERS,
-    // Whether they can repair a wiped disk is for the scenario to say, by its faults.
-    relies_on: &[Assumption::FixedMembers],
-    // Any server meets these faults in production, and most servers claim to survive them.
-    survives: &[
-        "crash",
-        "power-failure",
-        "pause",
-        "freeze",
-        "partition",
-        "reset-connections",
-        "slow-link",
-        "slower",
-        "clock-step",
-    ],
-    presentation: Presentation {
-        text: "Their scenario has the keys `servers` and `clients` instead of `system`.",
-        ..MAELSTROM.presentation
-    },
-    ..MAELSTROM
-};
+#[must_use]
+pub fn servers() -> Description {
+    Description {
+        name: "servers",
+        about: "Real servers and their clients: `elara new --server NAME`.",
+        options: Vec::new(),
+        host: HostProfile::REAL_SERVERS,
+        // Whether they can repair a wiped disk is for the scenario to say, by its faults.
+        relies_on: vec![Assumption::FixedMembers],
+        // Any server meets these faults in production, and most servers claim to survive them.
+        survives: [
+            SwarmKind::PARTITIONS,
+            SwarmKind::POWER_FAILURES,
+            &[SwarmKind::Crash, SwarmKind::Pause, SwarmKind::Freeze, SwarmKind::ResetConnections],
+            &[SwarmKind::SlowLink, SwarmKind::Slower, SwarmKind::ClockStep],
+        ]
+        .concat(),
+        presentation: Presentation {
+            text: "Their scenario has the keys `servers` and `clients` instead of `system`.",
+            ..maelstrom().presentation
+        },
+        ..maelstrom()
+    }
+}
 
 /// A service on tokio. Its program is a test that uses the crate `elara-tokio`, which also writes
 /// its scenario.
-pub static SERVICE: Description = Description {
-    about: "A service on tokio, with the clients of its test.",
-    options: &[PROGRAM_OPTION],
-    host: HostProfile::TRACED_SERVICES,
-    generation_name: "term",
-    relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
-    file_system: FileSystem::Ext4,
-    presentation: Presentation {
-        text: "The test of a service writes its scenario when it fails. The program is the \
-            test itself.",
-        message_names: &[PACKET_NAMES],
-        ..Presentation::NONE
-    },
-    ..Description::new("service")
-};
+#[must_use]
+pub fn service() -> Description {
+    Description {
+        about: "A service on tokio, with the clients of its test.",
+        options: vec![PROGRAM_OPTION],
+        host: HostProfile::TRACED_SERVICES,
+        generation_name: "term",
+        relies_on: vec![Assumption::FixedMembers, Assumption::NoWipedDisks],
+        file_system: FileSystem::Ext4,
+        presentation: Presentation {
+            text: "The test of a service writes its scenario when it fails. The program is the \
+                test itself.",
+            message_names: &[PACKET_NAMES],
+            ..Presentation::NONE
+        },
+        ..Description::new("service")
+    }
+}

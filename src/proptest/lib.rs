@@ -50,6 +50,7 @@
 //! knows its faults, operations and messages.
 
 use std::collections::BTreeMap;
+use std::slice;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fmt, fs, thread};
@@ -105,8 +106,8 @@ struct SharedByCases {
     scenarios: Mutex<BTreeMap<ScenarioKey, Scenario>>,
 }
 
-/// All on which the scenario of a case depends: [`System::default_scenario_digest`], and the
-/// changes of [`Case::set`].
+/// All but the description on which the scenario of a case depends:
+/// [`System::default_scenario_digest`], and the changes of [`Case::set`].
 type ScenarioKey = (u64, Vec<String>);
 
 /// A test that builds another cluster for each case keeps at most this many scenarios.
@@ -289,8 +290,8 @@ impl Case {
         let key = system.default_scenario_digest().map(|digest| (digest, self.set.clone()));
         let known = key.as_ref().and_then(|key| self.shared.scenarios().get(key).cloned());
         let scenario = match known {
-            Some(scenario) => scenario,
-            None => self.derive_scenario(system)?,
+            Some(scenario) if scenario.system.description == *system.description() => scenario,
+            _ => self.derive_scenario(system)?,
         };
 
         let mut scenarios = self.shared.scenarios();
@@ -314,7 +315,8 @@ impl Case {
             ScenarioFile { text: default.to_json().into_bytes(), path: default.name }
         };
 
-        let mut scenario = Scenario::parse_with(&[system.description()], &path, &text, &self.set)?;
+        let mut scenario =
+            Scenario::parse_with(slice::from_ref(system.description()), &path, &text, &self.set)?;
         scenario.mark_as_fixed(&self.set);
         Ok(scenario)
     }

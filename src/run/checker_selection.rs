@@ -135,11 +135,11 @@ fn built_in_check(
     scenario: &Scenario,
     options: &CheckerOptions,
 ) -> Result<Option<Check>, RunError> {
-    let system = scenario.system.description;
+    let system = &scenario.system.description;
     let workload = &scenario.workload;
     let property @ Property { name, .. } = entry.property;
     let is_listed = scenario.checks.lists(&property);
-    let is_promised = system.promises.unwrap_or_default().contains(&name);
+    let is_promised = system.promised().contains(&name);
 
     let needs = |what: &str| Err(RunError::new(format!("{name} needs {what}")));
     let fits = match entry.applies_to {
@@ -220,7 +220,7 @@ pub(super) fn validate_names(system: &dyn System, scenario: &Scenario) -> Result
         used.push(name);
     }
 
-    let promised = system.description().promises.unwrap_or_default().iter().copied();
+    let promised = system.description().promised().iter().copied();
     let mut used = used.into_iter().map(String::as_str).chain(promised);
     let Some(name) = used.find(|name| !names.contains(name)) else { return Ok(()) };
     Err(RunError::new(format!("there is no checker `{name}`; {}", name_hint(name, names))))

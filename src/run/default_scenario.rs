@@ -4,9 +4,10 @@
 //! with timeouts of 10 s, and a delay of 5 ms stalls a protocol with timeouts of 2 ms. So the nodes
 //! run briefly without faults, and all times are derived from the timers that they set.
 
+use std::slice;
 use std::time::Duration;
 
-use elara_base::trace::FaultKind;
+use elara_base::system::SwarmKind;
 use elara_checkers::{CheckerOptions, Checkers};
 use elara_scenario::{Scenario, ScenarioError, duration_text};
 use elara_simulation::Simulation;
@@ -57,7 +58,7 @@ pub fn default_scenario(
         (idle, loaded) => idle.or(loaded).unwrap_or(USUAL_TIMES),
     };
 
-    let survives_loss = system.description().survives.contains(&FaultKind::Link.name());
+    let survives_loss = system.description().survives.contains(&SwarmKind::Link);
     let loss = if survives_loss { LOSS } else { 0.0 };
 
     // The network and the disks are much faster than any timer. The clients' times and the phases
@@ -127,7 +128,7 @@ fn parse(
     keys["name"] = description.name.into();
 
     let text = keys.to_string();
-    Scenario::parse_with(&[description], description.name, text.as_bytes(), changes)
+    Scenario::parse_with(slice::from_ref(description), description.name, text.as_bytes(), changes)
 }
 
 /// The time that the nodes need to react to a failure.

@@ -57,7 +57,7 @@ pub(super) struct Experiment {
 fn scope_of(scenario: &Scenario) -> SwarmScope {
     SwarmScope {
         cluster: scenario.cluster.clone(),
-        system: scenario.system.description,
+        system: scenario.system.description.clone(),
         servers: scenario.system.deployment.clone(),
         window: scenario.fault_window(),
         has_ordered_links: scenario.network.ordered,
@@ -246,7 +246,7 @@ fn swarm_options(scenario: &Scenario, seed: u64) -> SwarmOptions {
 /// state. Returns a phrase for each.
 fn draw_choices(scenario: &mut Scenario, seed: u64) -> Vec<String> {
     let mut phrases = Vec::new();
-    for &OptionSchema { name, kind, .. } in scenario.system.description.options {
+    for &OptionSchema { name, kind, .. } in &scenario.system.description.options {
         if let OptionKind::Choice(words) = kind
             && scenario.system.options.iter().all(|(stated, _)| stated != name)
         {
@@ -326,7 +326,7 @@ fn check_assumptions(scenario: &Scenario, entries: &[SwarmEntry]) -> Result<(), 
 /// The faults of `entries` that can happen in this scenario, or the default kinds if there are no
 /// entries. Fails if none can happen, because such runs would test nothing.
 fn allowed_faults(scenario: &Scenario, entries: &[SwarmEntry]) -> Result<AllowedFaults, RunError> {
-    let system = scenario.system.description;
+    let system = &scenario.system.description;
     let name = system.name;
     let mut scope = scope_of(scenario);
 
@@ -346,7 +346,7 @@ fn allowed_faults(scenario: &Scenario, entries: &[SwarmEntry]) -> Result<Allowed
             ));
         }
 
-        let kinds = if kinds == [DEFAULT_KINDS] { system.survives } else { &kinds }.join(", ");
+        let kinds = if entries.is_empty() { "its default faults".into() } else { kinds.join(", ") };
         RunError::new(format!(
             "a swarm of {kinds} draws nothing: {name} relies on their absence, or the cluster is \
              too small"

@@ -370,7 +370,7 @@ fn simulate<T>(
         voters: checker_selection::voters(scenario, config),
         other_kinds: checker_selection::other_kinds(scenario),
         repair: checker_selection::repair_time(scenario),
-        relies_on: scenario.system.description.relies_on,
+        relies_on: scenario.system.description.relies_on.clone(),
         // For a stepped run, this is decided at its end, when its length is known.
         clocks_understate: steps.is_none()
             && scenario.clock.may_exceed_bound(scenario.duration + scenario.recovery),
@@ -449,7 +449,7 @@ fn simulation_options(
         options.states_from
     };
 
-    let description = scenario.system.description;
+    let description = &scenario.system.description;
     let explains_messages = description.has_wrapped_messages() || scenario.has_own_nodes();
     let shows_states = options.keep_trace || (options.keep_events && scenario.has_own_nodes());
     let recording = if explains_steps || (shows_states && states_from.is_some()) {

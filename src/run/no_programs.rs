@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use elara_base::node::StackFrame;
 use elara_base::primitives::ids::NodeId;
-use elara_base::system::OwnWorkload;
 use elara_base::system::deployment::Deployment;
 use elara_base::system::inputs::{Fingerprint, RecordedInputs};
 use elara_base::trace::Event;
 use elara_simulation::world::disk::DiskImage;
+use elara_workloads::Workload;
 
 use crate::systems::System;
 
@@ -20,7 +20,7 @@ pub fn programs() -> Vec<&'static dyn System> {
 
 /// The systems that run programs with workloads of your own: none on this platform.
 #[must_use]
-pub fn programs_with(_: &'static [&'static dyn OwnWorkload]) -> Vec<&'static dyn System> {
+pub fn programs_with(_: &[&'static Workload]) -> Vec<&'static dyn System> {
     Vec::new()
 }
 

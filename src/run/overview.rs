@@ -14,7 +14,6 @@ use elara_checkers::registry::{self, PANIC, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
 use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
-use elara_scenario::systems::is_built_in;
 use elara_simulation::outcome::{FaultOrigin, FaultSpan, Outcome};
 use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, TOO_MANY_DOWN};
 
@@ -216,7 +215,7 @@ fn waiting_evidence<'a>(
     overview: &'a Overview,
 ) -> impl Iterator<Item = Evidence> {
     let end = outcome.end;
-    let is_shipped = overview.system.is_some_and(is_built_in);
+    let is_shipped = overview.is_of_built_in_system();
     overview.cluster.nodes().filter_map(move |node| {
         let waits = overview.waiting.iter().find(|(waiter, _)| *waiter == node);
         let observation = match (overview.health.absence(node, end), waits) {
@@ -295,7 +294,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         stop_at: outcome.stop_at.clone(),
         expect: scenario.expect.clone(),
         cluster: scenario.cluster.clone(),
-        system: Some(scenario.system.description),
+        system: Some(scenario.system.description.clone()),
         has_declared_coverage_points: !outcome.declared_coverage_points.is_empty(),
         voters: context.assumptions.voters.iter().copied().collect(),
         setup_end: outcome.setup_end,

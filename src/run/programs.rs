@@ -2,13 +2,16 @@
 
 mod first_disks;
 
+use elara_workloads::Workload;
+use std::sync::{Arc, LazyLock};
+
 use elara_base::node::host::Host;
 use elara_base::system::{Description, OwnWorkload, SystemConfig};
 use elara_base::trace::{Event, Fact, FaultKind};
 use elara_checkers::Checker;
 pub(crate) use elara_process::call_notes::with_call_notes;
 use elara_process::catch_host_error;
-use elara_process::hosts::{self, MAELSTROM, ProgramHost, SERVERS, SERVICE};
+use elara_process::hosts::{self, ProgramHost};
 use elara_process::inputs::with_inputs;
 pub use elara_process::inputs::{RunInputs, own_inputs};
 pub use elara_process::source::name_frames;
@@ -22,8 +25,8 @@ use crate::report::ProcessorUsage;
 use crate::systems::{HostRecord, HostResult, PlannedRun, Simulate, System};
 
 impl System for ProgramHost {
-    fn description(&self) -> &'static Description {
-        self.0
+    fn description(&self) -> &Arc<Description> {
+        &self.0
     }
 
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {
@@ -82,17 +85,23 @@ fn check_programs(planned: &PlannedRun<'_>) -> Result<(), RunError> {
 /// Programs for Maelstrom, real servers, and services on tokio.
 #[must_use]
 pub fn programs() -> Vec<&'static dyn System> {
-    static HOSTS: [ProgramHost; 3] =
-        [ProgramHost(&MAELSTROM), ProgramHost(&SERVERS), ProgramHost(&SERVICE)];
+    static HOSTS: LazyLock<[ProgramHost; 3]> = LazyLock::new(|| {
+        [hosts::maelstrom(), hosts::servers(), hosts::service()]
+            .map(|host| ProgramHost(host.into()))
+    });
     HOSTS.iter().map(|host| host as &dyn System).collect()
 }
 
 /// The systems `program` and `servers`, whose scenarios can also name these workloads of your own.
 /// There are none on a platform that cannot run programs. They are never freed, so call it once.
 #[must_use]
-pub fn programs_with(workloads: &'static [&'static dyn OwnWorkload]) -> Vec<&'static dyn System> {
-    let host = |host| ProgramHost(Box::leak(Box::new(Description { workloads, ..host })));
-    [MAELSTROM, SERVERS].map(|base| Box::leak(Box::new(host(base))) as &dyn System).into()
+pub fn programs_with(workloads: &[&'static Workload]) -> Vec<&'static dyn System> {
+    let mut systems: Vec<&dyn System> = Vec::new();
+    for mut host in [hosts::maelstrom(), hosts::servers()] {
+        host.workloads.extend(workloads.iter().map(|&own| own as &dyn OwnWorkload));
+        systems.push(Box::leak(Box::new(ProgramHost(host.into()))));
+    }
+    systems
 }
 
 /// Executes `run`, and also returns its real cost. That is `None` if no thread of a program has

@@ -10,7 +10,6 @@ use std::fmt;
 use elara_base::trace::{Event, Fact};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::RecordedFailure;
-use elara_scenario::systems::is_built_in;
 
 use crate::inputs::changed_inputs;
 use crate::options::RunOptions;
@@ -150,7 +149,7 @@ impl<'a> Repeater<'a> {
 
         // A change of the code would be known if the programs were recorded, or are part of elara.
         let description = self.system.description();
-        let is_part_of_elara = is_built_in(description) && !description.host.has_processes;
+        let is_part_of_elara = description.is_built_in() && !description.host.has_processes;
         let knows_code = self.scenario.inputs.is_some() || is_part_of_elara;
         Ok(Some(match change {
             Some(change) => ReplayMismatch::Changed(change),

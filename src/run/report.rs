@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::book::StateView;
@@ -502,7 +503,7 @@ pub struct Overview {
     /// The nodes and the regions.
     pub cluster: Topology,
     /// The system that ran.
-    pub system: Option<&'static Description>,
+    pub system: Option<Arc<Description>>,
     /// The condition that each running node waits for at the end.
     pub waiting: Vec<(NodeId, String)>,
     /// Whether programs have declared coverage points during the run.
@@ -579,10 +580,16 @@ pub struct Overview {
 }
 
 impl Overview {
+    /// Whether the system that ran comes with elara.
+    #[must_use]
+    pub fn is_of_built_in_system(&self) -> bool {
+        self.system.as_ref().is_some_and(|system| system.is_built_in())
+    }
+
     /// The kind of host that has run the nodes.
     #[must_use]
     pub fn host(&self) -> HostProfile {
-        self.system.unwrap_or(&DEFAULT_DESCRIPTION).host
+        self.system.as_ref().unwrap_or(&DEFAULT_DESCRIPTION).host
     }
 
     /// Converts a time of this run to a time of its scenario, which counts from the end of the
@@ -603,7 +610,7 @@ impl Overview {
     /// A formatter that knows the names of this run's nodes and clients, but not its trace.
     #[must_use]
     pub fn words(&self) -> Words<'_> {
-        let system = self.system.unwrap_or(&DEFAULT_DESCRIPTION);
+        let system = self.system.as_ref().unwrap_or(&DEFAULT_DESCRIPTION);
         Words::of_cluster(&self.cluster.names, self.clients.len())
             .with_protocol(system.generation_name, system.presentation.message_names)
     }

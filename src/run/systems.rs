@@ -3,6 +3,8 @@
 //! elara's own systems are found by name. Users build theirs in code, as a `Cluster`; both run in
 //! the same way.
 
+use std::sync::Arc;
+
 use elara_base::book::ShippedSystem;
 use elara_base::node::host::Host;
 use elara_base::system::{Description, SystemConfig};
@@ -24,7 +26,7 @@ use crate::report::ProcessorUsage;
 pub trait System: Sync {
     /// The description of the system.
     #[doc(hidden)]
-    fn description(&self) -> &'static Description;
+    fn description(&self) -> &Arc<Description>;
 
     /// The scenario of a test that names none. Only a user's cluster has one.
     #[doc(hidden)]
@@ -32,8 +34,9 @@ pub trait System: Sync {
         None
     }
 
-    /// A digest of all on which the default scenario depends, if deriving that takes runs of the
-    /// nodes. Two systems of one process with the same digest have the same default scenario.
+    /// A digest of all but the description on which the default scenario depends, if deriving that
+    /// takes runs of the nodes. Two systems of one process with the same description and the same
+    /// digest have the same default scenario.
     #[doc(hidden)]
     fn default_scenario_digest(&self) -> Option<u64> {
         None
@@ -122,8 +125,8 @@ pub struct HostRecord {
 }
 
 impl System for ShippedSystem {
-    fn description(&self) -> &'static Description {
-        self.description
+    fn description(&self) -> &Arc<Description> {
+        &self.description
     }
 
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {
@@ -142,7 +145,7 @@ pub fn all() -> Vec<&'static dyn System> {
 /// # Errors
 /// The system exists only in the code of a test.
 pub fn shipped(choice: &SystemChoice) -> Result<&'static dyn System, RunError> {
-    let found = all().into_iter().find(|system| system.description() == choice.description);
+    let found = all().into_iter().find(|system| system.description().name == choice.name());
     found.ok_or_else(|| {
         let name = choice.name();
         RunError::new(format!("the system `{name}` is built in code; run the test that defines it"))

@@ -131,7 +131,7 @@ impl Warnings {
 
     /// Warns if clients stay with one node, though that node may refer them to another.
     fn check_routing(&mut self, scenario: &Scenario) {
-        let system = scenario.system.description;
+        let system = &scenario.system.description;
         let size = scenario.cluster.size();
         let has_fixed_clients = !scenario.workload.fixed_nodes(size).is_empty();
         if has_fixed_clients && size > 1 && system.served_by != ServedBy::AnyNode {
@@ -168,7 +168,7 @@ impl Warnings {
     /// Warns if the time limit `recovery` is too short for several timeouts of the protocol, such
     /// as failed elections. Each duration option with a lower bound is taken for such a timeout.
     fn check_timeouts_fit(&mut self, scenario: &Scenario) {
-        let options = scenario.system.description.options;
+        let options = &scenario.system.description.options;
         for (name, value) in &scenario.system.options {
             if let OptionValue::Duration(longest) | OptionValue::DurationRange(_, longest) = value
                 && options.iter().any(|option| option.name == name && !option.exceeds.is_empty())
@@ -265,7 +265,7 @@ impl Warnings {
     /// Warns if the system promises convergence, but has only one node. No run could check that
     /// promise, so each would be *unknown*.
     fn check_promises(&mut self, scenario: &Scenario) {
-        let promises = scenario.system.description.promises.unwrap_or_default();
+        let promises = scenario.system.description.promised();
         if scenario.checks != Checks::Default || !promises.contains(&"convergence") {
             return;
         }

@@ -13,7 +13,7 @@ use crate::report::Overview;
 /// checker cannot judge a value that is written twice.
 pub(crate) fn with_unique_writes(mut scenario: Scenario) -> Scenario {
     let workload = &scenario.workload;
-    let system = scenario.system.description;
+    let system = scenario.system.description.clone();
 
     let is_transaction = |name| {
         let (defining_workload, _) = resolve(workload.kind.as_ref(), name);
@@ -23,7 +23,7 @@ pub(crate) fn with_unique_writes(mut scenario: Scenario) -> Scenario {
     functions.sort_unstable();
     functions.dedup();
 
-    let promised = system.promises.into_iter().flatten().chain(system.invariants).copied();
+    let promised = system.promised().iter().chain(system.invariants).copied();
     let mut checkers = promised.chain(scenario.checks.listed().iter().map(String::as_str));
 
     scenario.workload.once |= functions.into_iter().any(is_transaction)

@@ -2,6 +2,8 @@
 //!
 //! Only this module depends on the feature `book`. Without it, both tables are empty.
 
+use std::sync::Arc;
+
 use elara_base::system::{DEFAULT_DESCRIPTION, Description};
 #[cfg(feature = "book")]
 pub use {elara_patterns::PATTERNS, elara_systems::SYSTEMS};
@@ -16,8 +18,9 @@ pub static SYSTEMS: &[elara_base::book::ShippedSystem] = &[];
 
 /// The descriptions of all shipped systems, and the default one for custom systems.
 #[must_use]
-pub fn descriptions() -> Vec<&'static Description> {
-    SYSTEMS.iter().map(|system| system.description).chain([&DEFAULT_DESCRIPTION]).collect()
+pub fn descriptions() -> Vec<Arc<Description>> {
+    let shipped = SYSTEMS.iter().map(|system| &system.description);
+    shipped.chain([&*DEFAULT_DESCRIPTION]).cloned().collect()
 }
 
 /// The synonyms of a pattern; none if there is no such pattern.

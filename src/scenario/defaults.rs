@@ -50,16 +50,16 @@ fn remove_needless_keys(root: &mut Value, pointer: &str, is_same: &dyn Fn(&Value
 /// a user's cluster adds. So a recorded failure does not rely on a setting of the builder, which
 /// its user may change.
 fn is_read_as(root: &Value, scenario: &Scenario) -> bool {
-    let systems = [scenario.system.description];
+    let systems = scenario.system.as_list();
     let mut ids = IdAllocator::default();
     let mut tree = Json::from_value(root.clone(), Origin::Code, &mut ids);
     let is_same = |tree: &mut Json| {
-        read(tree, &systems, Path::new(ANY_FILE)).is_ok_and(|read| read == *scenario)
+        read(tree, systems, Path::new(ANY_FILE)).is_ok_and(|read| read == *scenario)
     };
 
     if !is_same(&mut tree) {
         return false;
     }
-    add_builder_keys(&mut tree, &systems, &mut ids);
+    add_builder_keys(&mut tree, systems, &mut ids);
     is_same(&mut tree)
 }

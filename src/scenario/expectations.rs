@@ -7,7 +7,6 @@ use std::time::Duration;
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
-use elara_base::system::Ablation;
 use elara_checkers::{Property, ServiceLevel, registry};
 use elara_simulation::world::fault::Target;
 use serde_json::json;
@@ -21,7 +20,7 @@ use crate::json::{Json, JsonContent};
 use crate::keys::{Context, Keys, Object};
 use crate::origin::ORIGIN;
 use crate::schema::{self, reference};
-use crate::systems::{is_built_in, read_pattern};
+use crate::systems::read_pattern;
 use crate::target::TARGET;
 use crate::values::{list_of, non_empty_list_of, one_of, text, time_text};
 
@@ -105,11 +104,11 @@ pub struct PairedRun {
 
 impl PairedRun {
     /// The experiment that shows that one pattern is needed: the scenario runs with the pattern and
-    /// without it, and the run without it must violate one of the pattern's checkers.
+    /// without it, and the run without it must violate one of these checkers.
     #[must_use]
-    pub fn for_pattern(pattern: &Ablation) -> Self {
-        let violates = pattern.violates.iter().map(|&checker| checker.to_owned()).collect();
-        Self { off: vec![pattern.name.to_owned()], violates, ..Self::blank() }
+    pub fn for_pattern(pattern: &str, checkers: &[&str]) -> Self {
+        let violates = checkers.iter().map(|&checker| checker.to_owned()).collect();
+        Self { off: vec![pattern.to_owned()], violates, ..Self::blank() }
     }
 }
 
@@ -269,7 +268,7 @@ const VIOLATION: Variant = Variant::new(
 /// Reads the name of a checker. A custom system or a named workload may have checkers of its own,
 /// so with one of those any name is accepted.
 pub(super) fn read_checker(context: &Context<'_>) -> impl Fn(&Json) -> Decoded<String> {
-    let knows_all_checkers = is_built_in(context.system.get()) && context.workload.is_none();
+    let knows_all_checkers = context.system().is_built_in() && context.workload.is_none();
     move |json| {
         let name = if knows_all_checkers {
             one_of("checker", registry::names())(json)?
@@ -363,7 +362,7 @@ impl Object for PairedRun {
 
 const PATTERN_LIST: Codec<Vec<String>> = Codec::new(
     || schema::non_empty_list(&reference("pattern")),
-    |json, context| non_empty_list_of(read_pattern(context.system.get()))(json),
+    |json, context| non_empty_list_of(read_pattern(context.system()))(json),
     |names, _| json!(names),
 );
 

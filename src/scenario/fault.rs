@@ -151,7 +151,7 @@ fn action_keys(target: &mut Target, action: &mut Option<&'static str>, keys: &mu
 
 /// Rejects an action in a scenario whose nodes have none.
 pub(super) fn check_has_actions(json: &Json, context: &Context<'_>) -> Decoded<()> {
-    let system = context.system.get();
+    let system = context.system();
     if system.has_actions() {
         return Ok(());
     }

@@ -13,6 +13,7 @@
 //! end, by [`Keys::check`].
 
 use std::cell::{Cell, OnceCell};
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
@@ -35,9 +36,9 @@ use crate::workload::Functions;
 /// The parts of the scenario that have been read so far. Later keys are validated against them.
 pub struct Context<'a> {
     /// The systems that the scenario may name.
-    pub systems: &'a [&'static Description],
-    /// The system that it names; the default description until that key is read.
-    pub system: Cell<&'static Description>,
+    pub systems: &'a [Arc<Description>],
+    /// The system that it names, once that key is read.
+    pub system: OnceCell<Arc<Description>>,
     /// The workload that `workload.kind` names.
     pub workload: Option<Workload>,
     /// The level that `workload.consistency` names.
@@ -47,9 +48,9 @@ pub struct Context<'a> {
     /// The number in the name of the first node, if the cluster is given by its size.
     pub first_node_number: usize,
     /// The system's kinds of nodes.
-    pub kinds: &'static [NodeKind],
+    pub kinds: &'a [NodeKind],
     /// The hosts that the system adds to the cluster.
-    pub other_hosts: &'static [OtherHost],
+    pub other_hosts: &'a [OtherHost],
     /// The directory of the file.
     pub folder: String,
     pub client_count: Cell<u64>,
@@ -66,15 +67,15 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    pub const fn new(systems: &'a [&'static Description]) -> Self {
+    pub fn new(systems: &'a [Arc<Description>]) -> Self {
         Self {
             systems,
-            system: Cell::new(&DEFAULT_DESCRIPTION),
+            system: OnceCell::new(),
             workload: None,
             consistency: None,
             functions: Cell::new(Functions::Any),
             first_node_number: 1,
-            kinds: DEFAULT_DESCRIPTION.kinds,
+            kinds: &DEFAULT_DESCRIPTION.kinds,
             other_hosts: &[],
             folder: String::new(),
             client_count: Cell::new(0),
@@ -92,9 +93,14 @@ impl<'a> Context<'a> {
     }
 
     /// Records the scenario's system, and with it the functions that operations may call.
-    pub fn use_system(&self, system: &'static Description) {
-        self.system.set(system);
+    pub fn use_system(&self, system: &Arc<Description>) {
+        self.system.set(Arc::clone(system)).expect("a scenario has one system");
         self.functions.set(self.workload.map_or_else(|| Functions::of(system), Functions::Of));
+    }
+
+    /// The system that the scenario names; the default description until that key is read.
+    pub fn system(&self) -> &Arc<Description> {
+        self.system.get().unwrap_or(&DEFAULT_DESCRIPTION)
     }
 
     /// The nodes, and the regions and roles if they were read already.

@@ -55,6 +55,7 @@ pub mod workload;
 mod write;
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::book::lesson::Lesson;
@@ -95,7 +96,7 @@ use crate::reading::{parse_tree, read};
 use crate::roles::NAMED_ROLES;
 use crate::seed::SEED;
 pub use crate::suggest::{KnownName, did_you_mean, name_hint, one_of};
-use crate::systems::{COVERAGE_POINTS, PATTERNS, SYSTEM, SystemChoice, is_built_in};
+use crate::systems::{COVERAGE_POINTS, PATTERNS, SYSTEM, SystemChoice};
 pub use crate::values::{duration_text, parse_duration};
 use crate::values::{duration_up_to, text};
 
@@ -277,7 +278,7 @@ impl Scenario {
     /// As [`parse`](Self::parse).
     #[doc(hidden)]
     pub fn parse_with(
-        systems: &[&'static Description],
+        systems: &[Arc<Description>],
         file: &str,
         bytes: &[u8],
         overrides: &[String],
@@ -311,9 +312,8 @@ impl Scenario {
     /// # Errors
     /// If the path or the value is invalid.
     pub fn set(&self, change: &str) -> Result<Self, ScenarioError> {
-        let systems = [self.system.description];
         let text = write::pretty(&to_value(self));
-        Self::parse_with(&systems, "scenario", text.as_bytes(), &[change.to_owned()])
+        Self::parse_with(self.system.as_list(), "scenario", text.as_bytes(), &[change.to_owned()])
     }
 
     /// Turns the warning `problem` into a message with a location: that of the first of `paths`
@@ -366,7 +366,7 @@ impl Scenario {
     /// The kind of host that runs its nodes.
     #[must_use]
     #[doc(hidden)]
-    pub const fn host(&self) -> HostProfile {
+    pub fn host(&self) -> HostProfile {
         self.system.description.host
     }
 
@@ -375,7 +375,7 @@ impl Scenario {
     #[must_use]
     #[doc(hidden)]
     pub fn has_own_nodes(&self) -> bool {
-        self.host().can_be_stepped() && !is_built_in(self.system.description)
+        self.host().can_be_stepped() && !self.system.description.is_built_in()
     }
 
     /// The time window in which random faults begin.
@@ -500,7 +500,7 @@ impl Scenario {
             return Err(Problem::at_key(json, "workload", problem).hint(hint));
         }
 
-        let description = self.system.description;
+        let description = &self.system.description;
         self.recovery = description.host.default_recovery();
         self.disk = DiskOptions::of(description.file_system);
         self.network.ordered = description.needs_ordered_links;
@@ -508,7 +508,7 @@ impl Scenario {
         if context.workload.is_some() || description.host.is_defined_by_workload {
             self.workload = workload::defaults_of_kind(json, context)?;
         } else if json.get("workload").is_some() {
-            self.workload.operations = workload::default_operations(description);
+            self.workload.operations = workload::default_operations(&description);
         }
         Ok(())
     }

@@ -49,7 +49,7 @@ impl Object for DiskOptions {
         keys.key("capacity", "bytes on the disk; no limit if left out")
             .optional(&mut self.capacity, SIZE);
 
-        keys.publish(|context| self.file_system = context.system.get().file_system);
+        keys.publish(|context| self.file_system = context.system().file_system);
         keys.key(
             "file-system",
             "the rules for unsynced changes; default `ext4` for programs and \

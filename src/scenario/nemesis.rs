@@ -152,7 +152,7 @@ fn read_entry(json: &Json, context: &Context<'_>) -> Decoded<SwarmEntry> {
 /// have. Otherwise no seed would inject that fault, and the user would believe it tested.
 fn check_named_kind(json: &Json, name: &str, context: &Context<'_>) -> Decoded<()> {
     let Some(spec) = FAULTS.iter().find(|spec| spec.name == name) else { return Ok(()) };
-    let system = context.system.get();
+    let system = context.system();
     match (spec.default_fault)() {
         ConcreteFault::Machine { effect: MachineFault::Kernel(intervention), .. } => {
             check_host(json, intervention, context)

@@ -4,6 +4,7 @@
 //! settings, `replay` can search again. They name no program, so the user need not approve them.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use elara_base::system::Description;
 use serde_json::{Value, json};
@@ -61,7 +62,7 @@ pub(super) const ORIGIN: Codec<Value> = Codec::new(
 pub(super) fn check(
     document: &Document<'_>,
     record: &Json,
-    systems: &[&'static Description],
+    systems: &[Arc<Description>],
 ) -> Result<(), ScenarioError> {
     let Some(mut merged) = merged_tree(record) else { return Ok(()) };
     let Err(problem) = read(&mut merged, systems, Path::new(document.file)) else { return Ok(()) };
@@ -109,6 +110,6 @@ impl Scenario {
         }
 
         let mut merged = merged_tree(&tree_of(self))?;
-        read(&mut merged, &[self.system.description], Path::new("")).ok()
+        read(&mut merged, self.system.as_list(), Path::new("")).ok()
     }
 }

@@ -1,9 +1,10 @@
 //! Reads a scenario in two steps: from the text to a JSON tree, and from the tree to the scenario.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use elara_base::system::{DEFAULT_DESCRIPTION, Description};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::error::{Decoded, Document};
 use crate::json::{IdAllocator, Json, Origin};
@@ -17,7 +18,7 @@ use crate::{Scenario, ScenarioError, blank, comment, overrides, read_version, to
 /// servers that come with elara.
 pub fn parse_tree(
     document: &Document<'_>,
-    systems: &[&'static Description],
+    systems: &[Arc<Description>],
 ) -> Result<Json, ScenarioError> {
     let mut ids = IdAllocator::default();
     let mut tree =
@@ -35,28 +36,40 @@ pub fn parse_tree(
 }
 
 /// Adds the keys that the builder of the scenario's cluster implies, unless the scenario has them.
-pub fn add_builder_keys(tree: &mut Json, systems: &[&'static Description], ids: &mut IdAllocator) {
+pub fn add_builder_keys(tree: &mut Json, systems: &[Arc<Description>], ids: &mut IdAllocator) {
     if let Some(keys) = default_keys(tree, systems) {
         add_default_keys(tree, &keys, ids);
     }
 }
 
 /// The system that a scenario names.
-fn named_system(json: &Json, systems: &[&'static Description]) -> Option<&'static Description> {
+fn named_system<'a>(json: &Json, systems: &'a [Arc<Description>]) -> Option<&'a Arc<Description>> {
     let kind = json.get("system").and_then(|system| system.get("kind").unwrap_or(system).as_str());
-    systems.iter().copied().find(|system| Some(system.name) == kind)
+    systems.iter().find(|system| Some(system.name) == kind)
 }
 
 /// The keys that the builder of the scenario's cluster implies. If a program has only one cluster,
 /// the scenario need not name it.
-fn default_keys(json: &Json, systems: &[&'static Description]) -> Option<Value> {
+fn default_keys(json: &Json, systems: &[Arc<Description>]) -> Option<Value> {
     // A `system` with `options` may leave out its `kind`.
     let is_named = json.get("system").is_some_and(|system| system.get("options").is_none());
     let system = match systems {
         [only] if !is_named && json.get("servers").is_none() => only,
         _ => named_system(json, systems)?,
     };
-    Some(serde_json::from_str(system.default_keys?).expect("the builder has written it"))
+    if !system.is_built_by_user() {
+        return None;
+    }
+
+    let nodes = match &system.kinds[..] {
+        [kind] => json!(kind.count_max),
+        kinds => kinds.iter().map(|kind| (kind.name, kind.count_max)).collect(),
+    };
+    let mut keys = json!({ "system": { "kind": system.name }, "cluster": { "nodes": nodes } });
+    if let Some(workload) = system.default_workload {
+        keys["workload"] = json!({ "kind": workload });
+    }
+    Some(keys)
 }
 
 /// Adds the keys that an object lacks, also inside its objects.
@@ -89,7 +102,7 @@ fn expand_short_forms(tree: &mut Json, ids: &mut IdAllocator) {
 }
 
 /// Removes the comments from a tree, and reads the rest as a scenario of one of `systems`.
-pub fn read(json: &mut Json, systems: &[&'static Description], file: &Path) -> Decoded<Scenario> {
+pub fn read(json: &mut Json, systems: &[Arc<Description>], file: &Path) -> Decoded<Scenario> {
     comment::remove(json)?;
 
     // A file of another version may be invalid in this one, so the version is checked first.
@@ -100,7 +113,7 @@ pub fn read(json: &mut Json, systems: &[&'static Description], file: &Path) -> D
     // The system is read after the cluster, because its options may name nodes. But the names of
     // the nodes and the known workloads depend on the system, so it is looked up here.
     let system = named_system(json, systems);
-    let workloads = elara_workloads::known(system.as_ref().map_or(systems, std::slice::from_ref));
+    let workloads = elara_workloads::known(system.map_or(systems, std::slice::from_ref));
     let (workload, consistency) = read_kind(json, &workloads)?;
 
     let folder = file.parent().filter(|parent| !parent.as_os_str().is_empty());
@@ -108,8 +121,8 @@ pub fn read(json: &mut Json, systems: &[&'static Description], file: &Path) -> D
         workload,
         consistency,
         first_node_number: system.and_then(|system| system.host.first_node_number).unwrap_or(1),
-        kinds: system.unwrap_or(&DEFAULT_DESCRIPTION).kinds,
-        other_hosts: system.map(|system| system.other_hosts).unwrap_or_default(),
+        kinds: &system.unwrap_or(&DEFAULT_DESCRIPTION).kinds,
+        other_hosts: system.map_or(&[], |system| &system.other_hosts),
         folder: folder.unwrap_or(Path::new(".")).to_string_lossy().into_owned(),
         ..Context::new(systems)
     };

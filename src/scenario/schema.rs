@@ -1,5 +1,7 @@
 //! The JSON Schema (draft 2020-12) of scenario files, made from the same keys as the parser.
 
+use std::sync::Arc;
+
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::{Description, OptionKind};
 use elara_checkers::registry;
@@ -12,7 +14,7 @@ use crate::distribution::DISTRIBUTIONS;
 use crate::entries::Variant;
 use crate::fault::{FAULTS, Timing};
 use crate::keys::{KeySchema, Keys, ObjectSchema, Presence};
-use crate::systems::{SystemChoice, default_value, is_built_in};
+use crate::systems::{SystemChoice, default_value};
 use crate::target::{FOLLOWER_OF, LEADER_OF, ROLES};
 use crate::values::BYTES_MAX;
 use crate::workload::{WEIGHT_MAX, functions_with};
@@ -24,7 +26,7 @@ const NAME: &str = r"^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$";
 
 /// The schema of scenario files for these systems. `checkers` are the systems' own.
 #[must_use]
-pub fn schema(systems: &[&'static Description], checkers: &[&'static str]) -> Value {
+pub fn schema(systems: &[Arc<Description>], checkers: &[&'static str]) -> Value {
     let mut root = Map::new();
     root.insert("$schema".into(), json!("https://json-schema.org/draft/2020-12/schema"));
     root.insert("title".into(), json!("elara scenario"));
@@ -104,7 +106,7 @@ fn definitions() -> Value {
 
 /// The entries of `$defs` that list the names which these systems know.
 fn system_definitions(
-    systems: &[&'static Description],
+    systems: &[Arc<Description>],
     checkers: &[&'static str],
 ) -> [(String, Value); 7] {
     let workloads = elara_workloads::known(systems);
@@ -122,7 +124,7 @@ fn system_definitions(
 
     // The system of real servers is chosen by the key `servers`, so `system` cannot name it.
     let named = systems.iter().filter(|system| !system.host.has_client_programs);
-    let ablations = systems.iter().flat_map(|system| system.ablations);
+    let ablations = systems.iter().flat_map(|system| &system.ablations);
     let patterns = ablations.map(|ablation| ablation.name).collect::<SortedSet<_>>();
 
     let weight = number("integer", 0, WEIGHT_MAX);
@@ -132,7 +134,7 @@ fn system_definitions(
     let mut function = one_of(&known);
     let mut operations = map(Some(known), &weight);
     // A custom system may have functions that it does not list.
-    if !systems.iter().all(|system| is_built_in(system)) {
+    if !systems.iter().all(|system| system.is_built_in()) {
         function = text();
         operations["additionalProperties"] = weight;
     }

@@ -100,7 +100,7 @@ pub(super) fn operation_keys(
 /// Whether the function acts on a key, and both the system and the workload have keys.
 fn needs_key(function: &str, context: &Context<'_>) -> bool {
     functions::OF_KEYS.contains(&function)
-        && context.system.get().keys_max > 0
+        && context.system().keys_max > 0
         && context.workload.is_none_or(|kind| kind.keys > 0)
 }
 

@@ -5,6 +5,7 @@ mod kind;
 mod logs;
 pub mod shipped;
 
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use elara_base::primitives::distribution::Distribution;
@@ -101,7 +102,7 @@ impl Scenario {
 
             context.nodes.set(self.cluster.clone()).expect("a scenario has one cluster");
             context.deployment.set(deployment.clone()).expect("a scenario has one deployment");
-            context.use_system(self.system.description);
+            context.use_system(&self.system.description);
             Ok(())
         });
         self.system.deployment = Some(deployment);
@@ -116,7 +117,7 @@ impl Scenario {
 
     /// Sets the defaults that differ for real servers. `clients` is the value of `clients.count`.
     fn set_server_defaults(&mut self, deployment: &Deployment, clients: Option<u32>) {
-        let description = self.system.description;
+        let description = &self.system.description;
         self.cluster = Topology::of_servers(deployment);
 
         let default_clients = deployment.servers[0].count.max(DEFAULT_CLIENTS_MIN);
@@ -172,9 +173,9 @@ fn client_keys(client: &mut CommandLine, count: &mut Option<u32>, keys: &mut Key
 }
 
 /// The known system that runs real servers. Not every build of elara has one.
-fn system_for_servers(json: &Json, context: &Context<'_>) -> Decoded<&'static Description> {
+fn system_for_servers(json: &Json, context: &Context<'_>) -> Decoded<Arc<Description>> {
     let found = context.systems.iter().find(|system| system.host.has_client_programs);
-    found.copied().ok_or_else(|| {
+    found.cloned().ok_or_else(|| {
         Problem::at_key(json, "servers", "this program cannot run servers")
             .hint("use elara's command line on Linux, on x86-64 or arm64")
     })

@@ -2,6 +2,8 @@
 //!
 //! The system's [`Description`] has the valid options, patterns and coverage points.
 
+use std::sync::Arc;
+
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::system::deployment::Deployment;
@@ -27,7 +29,7 @@ use crate::values::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SystemChoice {
     /// The description of the system.
-    pub description: &'static Description,
+    pub description: Arc<Description>,
     /// The options that the scenario sets. The others keep their defaults.
     pub options: Vec<(String, OptionValue)>,
     /// The real servers and their clients, if the scenario has `servers`.
@@ -46,14 +48,14 @@ pub struct ShellCommand {
 impl SystemChoice {
     /// A system with default options, such as your own.
     #[must_use]
-    pub const fn of(description: &'static Description) -> Self {
-        Self { description, options: Vec::new(), deployment: None }
+    pub fn of(description: impl Into<Arc<Description>>) -> Self {
+        Self { description: description.into(), options: Vec::new(), deployment: None }
     }
 
     /// A system that is built in code and has no description.
     #[must_use]
-    pub const fn own() -> Self {
-        Self::of(&DEFAULT_DESCRIPTION)
+    pub fn own() -> Self {
+        Self::of(Arc::clone(&DEFAULT_DESCRIPTION))
     }
 
     /// The system of this name that comes with elara, with default options.
@@ -62,8 +64,7 @@ impl SystemChoice {
     /// If there is none.
     #[must_use]
     pub fn named(name: &str) -> Self {
-        let known = descriptions();
-        let found = known.iter().find(|system| system.name == name);
+        let found = descriptions().into_iter().find(|system| system.name == name);
         Self::of(found.unwrap_or_else(|| {
             panic!("no system `{name}` comes with elara's feature `book`, or that feature is off")
         }))
@@ -78,8 +79,13 @@ impl SystemChoice {
 
     /// The system's name.
     #[must_use]
-    pub const fn name(&self) -> &'static str {
+    pub fn name(&self) -> &'static str {
         self.description.name
+    }
+
+    /// The list of known systems with which a scenario of this one is read again.
+    pub(crate) const fn as_list(&self) -> &[Arc<Description>] {
+        std::slice::from_ref(&self.description)
     }
 
     /// The commands that a run executes.
@@ -110,18 +116,10 @@ impl SystemChoice {
     /// [`Scenario::validate`](crate::Scenario::validate).
     pub fn config(&self, without: &[String]) -> Result<SystemConfig, String> {
         for name in without {
-            check_pattern(self.description, name).map_err(UnknownPattern::into_message)?;
+            check_pattern(&self.description, name).map_err(UnknownPattern::into_message)?;
         }
-        Ok(SystemConfig::new(self.description, self.options.clone(), without.to_vec()))
+        Ok(SystemConfig::new(&self.description, self.options.clone(), without.to_vec()))
     }
-}
-
-/// Whether a system comes with elara. Any other may have its own functions and checkers.
-#[must_use]
-pub fn is_built_in(system: &Description) -> bool {
-    // Your own system may have the same name as one of elara's, so this compares addresses.
-    *system != DEFAULT_DESCRIPTION
-        && descriptions().iter().any(|built_in| std::ptr::eq(*built_in, system))
 }
 
 pub(super) const SYSTEM: Codec<SystemChoice> = Codec { schema: || reference("system"), ..object() };
@@ -136,13 +134,13 @@ impl Object for SystemChoice {
         keys.key("kind", "the system's name")
             .synonyms(&["name", "type"])
             .required(&mut self.description, KIND);
-        keys.publish(|context| context.use_system(self.description));
+        keys.publish(|context| context.use_system(&self.description));
         keys.key("options", "its options; what is left out has a default")
             .defaulted(&mut self.options, OPTIONS);
     }
 }
 
-const KIND: Codec<&'static Description> = Codec::new(
+const KIND: Codec<Arc<Description>> = Codec::new(
     || reference("name"),
     |json, context| {
         // The system that runs real servers is chosen by the key `servers`, not by its name.
@@ -153,7 +151,7 @@ const KIND: Codec<&'static Description> = Codec::new(
         let name = one_of("system", known)(json).map_err(mention_own_program)?;
 
         let found = context.systems.iter().find(|system| system.name == name);
-        Ok(found.expect("the name was found among these"))
+        Ok(Arc::clone(found.expect("the name was found among these")))
     },
     |system, _| json!(system.name),
 );
@@ -168,7 +166,7 @@ fn mention_own_program(mut problem: Problem) -> Problem {
 
 const OPTIONS: Codec<Vec<(String, OptionValue)>> = Codec::new(
     schema::text,
-    |json, context| read_options(json, context.system.get(), context.cluster()),
+    |json, context| read_options(json, context.system(), context.cluster()),
     |options, cluster| {
         options.iter().map(|(name, value)| (name.clone(), write_option(value, cluster))).collect()
     },
@@ -176,7 +174,7 @@ const OPTIONS: Codec<Vec<(String, OptionValue)>> = Codec::new(
 
 pub(super) const PATTERNS: Codec<Vec<String>> = Codec::new(
     || schema::list(&reference("pattern")),
-    |json, context| list_of(read_pattern(context.system.get()))(json),
+    |json, context| list_of(read_pattern(context.system()))(json),
     |names, _| json!(names),
 );
 
@@ -184,7 +182,7 @@ const COVERAGE_POINT_REGEX: &str = r"^[a-z][a-z0-9-]*(\.[a-z][a-z0-9-]*)+$";
 
 pub(super) const COVERAGE_POINTS: Codec<Vec<String>> = Codec::new(
     || schema::list(&json!({ "type": "string", "pattern": COVERAGE_POINT_REGEX })),
-    |json, context| list_of(|json| read_coverage_point(json, context.system.get()))(json),
+    |json, context| list_of(|json| read_coverage_point(json, context.system()))(json),
     |names, _| json!(names),
 );
 

@@ -72,7 +72,7 @@ pub fn unknown_key(
 /// Describes the outermost objects that accept this key. Faults count only if every kind of fault
 /// accepts it.
 fn valid_locations(key: &str, context: &Context<'_>) -> Vec<String> {
-    let root = schema(&[context.system.get()], &[]);
+    let root = schema(std::slice::from_ref(context.system()), &[]);
     let top = Section { path: String::new(), is_list: false, schemas: vec![&root] };
     let mut sections = vec![top];
     for _ in 0..DEPTH_MAX {

@@ -20,7 +20,7 @@ impl Scenario {
         };
 
         let mut tree = tree_of(self);
-        let reread = read(&mut tree, &[self.system.description], "".as_ref());
+        let reread = read(&mut tree, self.system.as_list(), "".as_ref());
         let reread = reread.map_err(|Problem { id, message, hint }| {
             let (path, _) = tree.locate(id).expect("a problem is about a value or key of its tree");
             error(path, message, hint)

@@ -20,7 +20,6 @@ use crate::keys::{Context, Keys, Object};
 use crate::schema::{self, reference};
 use crate::script::SCRIPT;
 use crate::suggest::{self, KnownName};
-use crate::systems::is_built_in;
 use crate::target::REGION;
 use crate::values::{count32, integer, range};
 pub(crate) use crate::workload::kind::read_kind;
@@ -241,8 +240,8 @@ pub(super) fn functions_with(custom: &[&'static str]) -> Vec<&'static str> {
 pub(super) enum Functions {
     /// The functions of the workload that the scenario names.
     Of(Workload),
-    /// The standard functions, and those that this system lists.
-    Listed(&'static Description),
+    /// The functions that a system lists: its own, and the standard ones that it serves.
+    Listed { own: &'static [&'static str], standard: &'static [&'static str] },
     /// Any function, because the system is not built in and lists none.
     Any,
 }
@@ -250,9 +249,11 @@ pub(super) enum Functions {
 impl Functions {
     /// The functions that a scenario of this system may call if it names no workload. A user's
     /// system that lists none accepts any name, because elara cannot know them.
-    pub fn of(system: &'static Description) -> Self {
-        let is_listed = is_built_in(system) || !system.functions.is_empty();
-        if is_listed { Self::Listed(system) } else { Self::Any }
+    pub fn of(system: &Description) -> Self {
+        if !system.is_built_in() && system.functions.is_empty() {
+            return Self::Any;
+        }
+        Self::Listed { own: system.functions, standard: system.standard_functions }
     }
 
     /// Checks that clients may call the function `name`, such as `read`, and returns its canonical
@@ -265,9 +266,9 @@ impl Functions {
             Self::Of(kind) => {
                 (Some(kind), kind.drawn_functions().map(|function| function.name).collect())
             }
-            Self::Listed(system) => {
-                let mut known = functions_with(system.functions);
-                let listed = system.standard_functions.iter();
+            Self::Listed { own, standard } => {
+                let mut known = functions_with(own);
+                let listed = standard.iter();
                 known.extend(listed.filter(|name| !functions::STANDARD.contains(name)));
                 (None, known)
             }
@@ -320,7 +321,7 @@ pub(super) fn defaults_of_kind(json: &Json, context: &Context<'_>) -> Decoded<Wo
     });
 
     // A key can only be retired if another one can take its place.
-    if context.system.get().keys_max == 1 {
+    if context.system().keys_max == 1 {
         workload.writes_per_key = None;
     }
     Ok(workload)
@@ -347,7 +348,7 @@ fn check_operations(object: &Json, context: &Context<'_>) -> Decoded<()> {
 
 /// Whether the system may serve this function: `false` only if it is known to lack it.
 fn is_served(name: &str, context: &Context<'_>) -> bool {
-    let system = context.system.get();
+    let system = context.system();
     // Only a standard function, or one of a built-in system, can be known to be missing.
     match &context.workload {
         None => {
@@ -357,7 +358,7 @@ fn is_served(name: &str, context: &Context<'_>) -> bool {
         // The `read` of a set is not that of a key-value store.
         Some(kind) => {
             let function = definition_of(Some(kind), name);
-            !is_built_in(system)
+            !system.is_built_in()
                 || served_functions(system).any(|served| {
                     let (_, served_function) = resolve(None, served);
                     served_function.is(function)
@@ -374,7 +375,7 @@ pub(super) fn check_served(id: u32, name: &str, context: &Context<'_>) -> Decode
         return Ok(());
     }
 
-    let system = context.system.get();
+    let system = context.system();
     let mut problem = format!("{} has no function `{name}`", system.name);
     if let Some(kind) = context.workload {
         problem = format!("{problem} of the workload {}", kind.name);
@@ -388,9 +389,9 @@ pub(super) fn check_served(id: u32, name: &str, context: &Context<'_>) -> Decode
 fn check_name_is_free(id: u32, name: &str, context: &Context<'_>) -> Decoded<()> {
     const RESERVED: [&str; 3] = [functions::OPEN_SESSION, functions::RECONFIGURE, functions::RUN];
 
-    let system = context.system.get();
+    let system = context.system();
     let is_shipped = context.workload.is_some_and(|kind| WORKLOADS.contains(&&kind));
-    if is_built_in(system) || is_shipped {
+    if system.is_built_in() || is_shipped {
         return Ok(());
     }
 

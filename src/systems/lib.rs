@@ -18,6 +18,8 @@ pub mod partition_log;
 pub mod txn_kv;
 
 pub use elara_base::book::ShippedSystem;
+use std::sync::{Arc, LazyLock};
+
 use elara_base::node::host::{Host, NodeHost};
 use elara_base::node::{Message, Node};
 use elara_base::primitives::ids::NodeId;
@@ -27,58 +29,60 @@ use crate::components::every_node_orders::leaderless;
 
 /// The systems, in the order of `elara list`. To add a system, add a folder and a row in this
 /// table.
-pub static SYSTEMS: &[ShippedSystem] = &[
-    ShippedSystem {
-        description: &raft_kv::description::DESCRIPTION,
-        host: |config| {
-            host_with_or_without_leader(
-                raft_kv::description::node,
-                |_, config| leaderless(raft_kv::description::settings(config)),
-                config,
-            )
+pub static SYSTEMS: LazyLock<Vec<ShippedSystem>> = LazyLock::new(|| {
+    vec![
+        ShippedSystem {
+            description: Arc::new(raft_kv::description::description()),
+            host: |config| {
+                host_with_or_without_leader(
+                    raft_kv::description::node,
+                    |_, config| leaderless(raft_kv::description::settings(config)),
+                    config,
+                )
+            },
         },
-    },
-    ShippedSystem {
-        description: &paxos_kv::description::DESCRIPTION,
-        host: |config| {
-            host_with_or_without_leader(
-                paxos_kv::description::node,
-                |_, config| leaderless(paxos_kv::description::settings(config)),
-                config,
-            )
+        ShippedSystem {
+            description: Arc::new(paxos_kv::description::description()),
+            host: |config| {
+                host_with_or_without_leader(
+                    paxos_kv::description::node,
+                    |_, config| leaderless(paxos_kv::description::settings(config)),
+                    config,
+                )
+            },
         },
-    },
-    ShippedSystem {
-        description: &lsm_store::description::DESCRIPTION,
-        host: |config| host(lsm_store::description::node, config),
-    },
-    ShippedSystem {
-        description: &gossip_membership::description::DESCRIPTION,
-        host: |config| host(gossip_membership::description::node, config),
-    },
-    ShippedSystem {
-        description: &quorum_kv::description::DESCRIPTION,
-        host: |config| host(quorum_kv::description::node, config),
-    },
-    ShippedSystem {
-        description: &consistent_core::description::DESCRIPTION,
-        host: |config| host(consistent_core::description::node, config),
-    },
-    ShippedSystem {
-        description: &partition_log::description::DESCRIPTION,
-        host: |config| {
-            host_with_or_without_leader(
-                partition_log::description::node,
-                |_, _| partition_log::EveryNodeAppends::default(),
-                config,
-            )
+        ShippedSystem {
+            description: Arc::new(lsm_store::description::description()),
+            host: |config| host(lsm_store::description::node, config),
         },
-    },
-    ShippedSystem {
-        description: &txn_kv::description::DESCRIPTION,
-        host: |config| host(txn_kv::description::node, config),
-    },
-];
+        ShippedSystem {
+            description: Arc::new(gossip_membership::description::description()),
+            host: |config| host(gossip_membership::description::node, config),
+        },
+        ShippedSystem {
+            description: Arc::new(quorum_kv::description::description()),
+            host: |config| host(quorum_kv::description::node, config),
+        },
+        ShippedSystem {
+            description: Arc::new(consistent_core::description::description()),
+            host: |config| host(consistent_core::description::node, config),
+        },
+        ShippedSystem {
+            description: Arc::new(partition_log::description::description()),
+            host: |config| {
+                host_with_or_without_leader(
+                    partition_log::description::node,
+                    |_, _| partition_log::EveryNodeAppends::default(),
+                    config,
+                )
+            },
+        },
+        ShippedSystem {
+            description: Arc::new(txn_kv::description::description()),
+            host: |config| host(txn_kv::description::node, config),
+        },
+    ]
+});
 
 /// Hosts `node`, or `leaderless_node` if the pattern Leader and Followers is off. That ablation
 /// replaces the whole protocol, so its nodes have another type.

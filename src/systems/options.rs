@@ -97,18 +97,6 @@ pub fn engine(config: &SystemConfig) -> EngineOptions {
     }
 }
 
-/// Joins two lists of options, `N` in total.
-pub(crate) const fn concat<const N: usize>(
-    first: &[OptionSchema],
-    second: &[OptionSchema],
-) -> [OptionSchema; N] {
-    let mut all = [first[0]; N];
-    let (head, tail) = all.split_at_mut(first.len());
-    head.copy_from_slice(first);
-    tail.copy_from_slice(second);
-    all
-}
-
 const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }

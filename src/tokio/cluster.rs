@@ -1,14 +1,15 @@
 //! The definition of a test: the service, its clients, other hosts, invariants and the scenario.
 //!
 //! A *traced* cluster runs its nodes as real processes on elara's kernel. Otherwise they are tokio
-//! runtimes in this process. Most builder methods call `definition.edit()`, which discards the
-//! cached description, and panics if the cluster is traced already.
+//! runtimes in this process. Most builder methods call `definition.edit()`, which panics if the
+//! cluster is traced already.
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 use std::path::PathBuf;
+use std::slice;
 use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::time::Duration;
 
@@ -49,16 +50,6 @@ const DEFAULT_FAULTS: [Fault; 6] = [
     Fault::SlowDisk,
 ];
 
-/// The part of the description that all services share. The builder adds the name and the rest.
-const SERVICE: Description = Description {
-    about: "An async service, with the clients of its test.",
-    file_system: FileSystem::Ext4,
-    generation_name: "term",
-    host: HostProfile::ASYNC_SERVICES,
-    presentation: Presentation { message_names: &[PACKET_NAMES], ..Presentation::NONE },
-    ..Description::new("")
-};
-
 const READS_CLOCK: &str =
     "it reads a clock, but only nodes have one; use times that they have stored";
 
@@ -77,7 +68,15 @@ const NO_HOOKS: &str = "elara can neither reorder tasks nor seed `select!` in th
 pub fn service<S: 'static>(
     start: impl AsyncFn(HostContext) -> Result<S> + Send + Sync + 'static,
 ) -> Cluster<S> {
-    let mut definition = Definition::new("async", &DEFAULT_FAULTS);
+    let of_host = Description {
+        about: "An async service, with the clients of its test.",
+        file_system: FileSystem::Ext4,
+        generation_name: "term",
+        host: HostProfile::ASYNC_SERVICES,
+        presentation: Presentation { message_names: &[PACKET_NAMES], ..Presentation::NONE },
+        ..Description::new("async")
+    };
+    let mut definition = Definition::new(of_host, &DEFAULT_FAULTS);
     // At least and at most three nodes, until `nodes` changes that.
     definition.add_kind(NodeKind::new("node", 3, 3));
 
@@ -93,7 +92,7 @@ pub fn service<S: 'static>(
         fixtures: Vec::new(),
         step_time_max: sandbox::STEP_TIME_MAX,
         functions: &[],
-        other_hosts: Vec::new(),
+        other_mains: Vec::new(),
         log_level: LevelFilter::INFO,
         tracer: None,
         log: OnceLock::new(),
@@ -117,7 +116,8 @@ pub struct Cluster<S = (), V = S> {
     pub(crate) closures: Vec<Closure>,
     /// The functions that clients choose from, such as `read`.
     functions: &'static [&'static str],
-    other_hosts: Vec<(OtherHost, Main)>,
+    /// The code of each of the description's other hosts.
+    other_mains: Vec<Main>,
     pub(crate) log_level: LevelFilter,
     pub(crate) tracer: Option<Tracer>,
     log: OnceLock<Dispatch>,
@@ -143,7 +143,9 @@ impl Closure {
 #[allow(dead_code, reason = "only the feature `traced` builds it")]
 pub(crate) struct Tracer {
     /// Runs the nodes as programs.
-    pub kernel: &'static dyn System,
+    pub kernel: Box<dyn System + Send>,
+    /// The name of the cluster. Its description has that of the kernel.
+    pub name: &'static str,
     /// Its options, with the command line of the programs.
     pub options: Json,
     /// Creates the programs of a run.
@@ -205,12 +207,13 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         host: OtherHost,
         main: impl AsyncFn(HostContext) -> Result<T> + Send + Sync + 'static,
     ) -> Self {
-        self.definition.edit();
-        self.closures.push(Closure::of(&main));
-
-        let is_new = self.other_hosts.iter().all(|(other, _)| other.name != host.name);
+        let hosts = &mut self.definition.edit().other_hosts;
+        let is_new = hosts.iter().all(|other| other.name != host.name);
         assert!(is_new, "two hosts are called `{}`; rename one", host.name);
-        self.other_hosts.push((host, main_of(main)));
+        hosts.push(host);
+
+        self.closures.push(Closure::of(&main));
+        self.other_mains.push(main_of(main));
         self
     }
 
@@ -239,7 +242,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
             step_time_max: self.step_time_max,
             closures: self.closures,
             functions: self.functions,
-            other_hosts: self.other_hosts,
+            other_mains: self.other_mains,
             log_level: self.log_level,
             tracer: self.tracer,
             log: self.log,
@@ -341,7 +344,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     /// Builds the default scenario. It has three clients if there is a [`client`](Self::client),
     /// and ten seconds of random faults unless there is a [`script`](Self::script).
     fn try_scenario(&self) -> std::result::Result<Scenario, ScenarioError> {
-        let name = self.definition.statements().name;
+        let name = self.tracer.as_ref().map_or(self.description().name, |tracer| tracer.name);
         let mut scenario = json!({
             "elara": 1,
             "name": name,
@@ -372,7 +375,12 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         }
 
         let text = scenario.to_string();
-        Scenario::parse_with(&[self.description()], name, text.as_bytes(), &self.definition.changes)
+        Scenario::parse_with(
+            slice::from_ref(self.description()),
+            name,
+            text.as_bytes(),
+            &self.definition.changes,
+        )
     }
 
     /// Whether this process is a node of a later cluster of the same test.
@@ -384,12 +392,12 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     /// They execute no client operations, and show invariants no state.
     pub(crate) fn other_code(&self) -> Vec<HostCode> {
         let skips_destructors = self.service.skips_destructors;
-        let mains = self.other_hosts.iter().map(|(_, main)| Arc::clone(main));
+        let mains = self.other_mains.iter().map(Arc::clone);
         mains.map(|main| HostCode { main, execute: None, view: None, skips_destructors }).collect()
     }
 
     fn has_scripts(&self) -> bool {
-        self.other_hosts.iter().any(|(host, _)| host.is_script)
+        self.description().other_hosts.iter().any(|host| host.is_script)
     }
 
     /// Makes one throwaway run for each service, so that lazy statics are initialised. A static
@@ -419,17 +427,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
 }
 
 impl<S: 'static, V: 'static> System for Cluster<S, V> {
-    /// If the nodes run as real processes (`tracer`), the name, the options and the kind of host
-    /// are those of elara's kernel.
-    fn description(&self) -> &'static Description {
-        self.definition.description(|| {
-            let Description { name, options, host, .. } = match &self.tracer {
-                Some(tracer) => *tracer.kernel.description(),
-                None => SERVICE,
-            };
-            let other_hosts: Vec<_> = self.other_hosts.iter().map(|(host, _)| *host).collect();
-            Description { name, options, host, other_hosts: other_hosts.leak(), ..SERVICE }
-        })
+    fn description(&self) -> &Arc<Description> {
+        self.definition.description()
     }
 
     fn default_scenario(&self) -> Option<std::result::Result<Scenario, ScenarioError>> {
@@ -474,9 +473,9 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
 
         if self.has_scripts() || !self.invariants().is_empty() {
             // The nodes of the service have the lowest ids, and the other hosts follow.
-            let nodes = config.node_names().len().saturating_sub(self.other_hosts.len()) as u32;
+            let nodes = config.node_names().len().saturating_sub(self.other_mains.len()) as u32;
             let mut scripts = Vec::new();
-            for (id, (host, _)) in (nodes..).zip(&self.other_hosts) {
+            for (id, host) in (nodes..).zip(&self.description().other_hosts) {
                 if host.is_script {
                     scripts.push(NodeId(id));
                 }

@@ -14,7 +14,7 @@ use std::sync::{Mutex, PoisonError};
 use elara::system::System;
 use elara_base::command_line::quoted;
 use elara_explore::testing::command_of_this_test;
-use elara_process::hosts::{PROGRAM, ProgramHost, SERVICE};
+use elara_process::hosts::{self, PROGRAM, ProgramHost};
 use elara_process::program::ProgramSettings;
 use serde_json::json;
 
@@ -22,8 +22,6 @@ use crate::cluster::{Closure, Cluster, Tracer};
 
 /// The environment variable of a process that is to become a node. It has the system's name.
 const NODE: &str = "ELARA_NODE";
-
-static KERNEL: ProgramHost = ProgramHost(&SERVICE);
 
 impl<S: 'static, V: 'static> Cluster<S, V> {
     /// Runs each node as a real process on elara's kernel, so that the service may use any sockets,
@@ -40,7 +38,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     #[track_caller]
     #[allow(clippy::disallowed_methods, reason = "a process learns here that it is a node")]
     pub fn traced(mut self) -> Self {
-        let name = self.definition.statements().name;
+        let name = self.description().name;
         let command = format!("{NODE}={} {}", quoted(name), command_of_this_test());
         if let Some(reason) = self.why_not_traceable(&command) {
             panic!("this cluster cannot be traced: {reason}");
@@ -60,10 +58,17 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         let host = Box::new(move |config| {
             ProgramSettings { decode_view, ..ProgramSettings::of_service(&command, &config) }.host()
         });
-        self.tracer = Some(Tracer { kernel: &KERNEL, options, host, is_bypassed: node.is_some() });
+
+        let kernel = hosts::service();
+        let description = self.definition.edit();
+        description.name = kernel.name;
+        description.options.clone_from(&kernel.options);
+        description.host = kernel.host;
+
+        let kernel = Box::new(ProgramHost(kernel.into()));
+        self.tracer = Some(Tracer { kernel, name, options, host, is_bypassed: node.is_some() });
 
         // The nodes' processes run the test only up to this call, so they would miss a change.
-        self.definition.edit();
         self.definition.sealed_because = Some("call `traced` after the cluster is defined");
         self
     }

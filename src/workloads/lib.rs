@@ -27,6 +27,7 @@ mod watch;
 
 use std::any::Any;
 use std::fmt;
+use std::sync::Arc;
 
 use elara_base::history::{Function, FunctionName};
 use elara_base::primitives::names::interned;
@@ -185,8 +186,8 @@ impl Eq for Workload {}
 /// The workloads of these systems, and those of elara. A workload with an alias is listed under
 /// both names, so that reports show the name that the user has chosen.
 #[must_use]
-pub fn known(systems: &[&'static Description]) -> Vec<Workload> {
-    let declared = systems.iter().flat_map(|system| system.workloads);
+pub fn known(systems: &[Arc<Description>]) -> Vec<Workload> {
+    let declared = systems.iter().flat_map(|system| &system.workloads);
     // A description holds its workloads as trait objects, because its crate lacks `Workload`.
     let custom = declared.filter_map(|workload| (*workload as &dyn Any).downcast_ref());
 

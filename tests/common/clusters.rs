@@ -50,7 +50,7 @@ pub fn opaque<N: Node<Message: Hash>>(
 /// Nodes with a handwritten description, as the shipped systems have one. It is for their mutants,
 /// and for the tests of those fields that the builder does not set.
 pub struct Described<N> {
-    description: &'static Description,
+    description: Arc<Description>,
     factory: Arc<NodeFactory<N>>,
     checker: Option<fn() -> Box<dyn Checker>>,
 }
@@ -59,10 +59,10 @@ type NodeFactory<N> = dyn Fn(NodeId, &SystemConfig) -> N + Send + Sync;
 
 impl<N> Described<N> {
     pub fn new(
-        description: &'static Description,
+        description: impl Into<Arc<Description>>,
         factory: impl Fn(NodeId, &SystemConfig) -> N + Send + Sync + 'static,
     ) -> Self {
-        Self { description, factory: Arc::new(factory), checker: None }
+        Self { description: description.into(), factory: Arc::new(factory), checker: None }
     }
 
     #[must_use]
@@ -72,8 +72,8 @@ impl<N> Described<N> {
 }
 
 impl<N: Node<Message: Message>> System for Described<N> {
-    fn description(&self) -> &'static Description {
-        self.description
+    fn description(&self) -> &Arc<Description> {
+        &self.description
     }
 
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {

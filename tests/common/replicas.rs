@@ -3,6 +3,7 @@
 //! can be incomplete.
 
 use std::collections::BTreeMap;
+use std::slice;
 
 use elara::prelude::*;
 use elara_base::claim::Claim;
@@ -161,5 +162,5 @@ pub fn scenario(system: &dyn System, set: &[String]) -> Scenario {
         "workload": { "clients": [{ "count": 3 }], "keys": 2, "routing": "roaming",
             "operations": { "read": 1, "write": 1 }, "think": "50ms" },
         "duration": "2s", "recovery": "10s" }"#;
-    Scenario::parse_with(&[system.description()], "replicas", text, set).unwrap()
+    Scenario::parse_with(slice::from_ref(system.description()), "replicas", text, set).unwrap()
 }

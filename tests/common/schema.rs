@@ -3,14 +3,15 @@
 
 use std::sync::LazyLock;
 
-use elara_run::systems::{System, all};
+use elara_run::systems::all;
 use elara_scenario::Scenario;
 use serde_json::Value;
 
 /// The schema for the systems that come with elara.
 pub fn schema() -> &'static Value {
     static SCHEMA: LazyLock<Value> = LazyLock::new(|| {
-        let systems: Vec<_> = all().into_iter().map(System::description).collect();
+        let systems: Vec<_> =
+            all().into_iter().map(|system| system.description().clone()).collect();
         elara_scenario::schema::schema(&systems, &[])
     });
     &SCHEMA

@@ -58,7 +58,8 @@ pub fn storm(set: &[&str]) -> Scenario {
         "cluster": { "nodes": 2 },
         "network": { "delay": "1ms" }, "duration": "1s" }"#;
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    let scenario = Scenario::parse_with(&[&DEFAULT_DESCRIPTION], "storm", text.as_bytes(), &set);
+    let scenario =
+        Scenario::parse_with(&[DEFAULT_DESCRIPTION.clone()], "storm", text.as_bytes(), &set);
     scenario.unwrap_or_else(|error| panic!("{error}"))
 }
 

@@ -1,5 +1,6 @@
 //! The configuration of a system in one run.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::primitives::ids::{NodeId, Twins};
@@ -11,7 +12,7 @@ use crate::system::{Description, OptionKind, OptionValue, Replacement};
 /// The methods that read an option panic if the description has no option of this name and kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SystemConfig {
-    pub(super) system: &'static Description,
+    pub(super) system: Arc<Description>,
     options: Vec<(String, OptionValue)>,
     off: Vec<String>,
     node_names: Vec<String>,
@@ -32,7 +33,7 @@ impl SystemConfig {
     #[must_use]
     #[doc(hidden)]
     pub fn new(
-        system: &'static Description,
+        system: &Arc<Description>,
         options: Vec<(String, OptionValue)>,
         off: Vec<String>,
     ) -> Self {
@@ -54,9 +55,9 @@ impl SystemConfig {
 
     /// The default options, with all patterns on.
     #[must_use]
-    pub const fn default_of(system: &'static Description) -> Self {
+    pub fn default_of(system: &Arc<Description>) -> Self {
         Self {
-            system,
+            system: Arc::clone(system),
             options: Vec::new(),
             off: Vec::new(),
             node_names: Vec::new(),

@@ -42,7 +42,7 @@ impl SystemConfig {
     #[doc(hidden)]
     pub fn too_low(&self, latencies: LatencyBounds) -> Vec<TooLow> {
         let mut too_low = Vec::new();
-        for option in self.system.options {
+        for option in &self.system.options {
             let Some((value, _)) = self.min_and_max(option.name) else { continue };
             for &bound in option.exceeds {
                 let threshold = match bound {
@@ -80,26 +80,28 @@ mod tests {
         Duration::from_millis(count)
     }
 
-    static SYSTEM: Description = Description {
-        options: &[
-            OptionSchema {
-                name: "timeout",
-                kind: OptionKind::DurationRange(millis(30), millis(60)),
-                about: "how long a node waits",
-                exceeds: &[
-                    LowerBound::Option("pause", "nobody waits long enough"),
-                    LowerBound::RoundTrips(2, "no answer comes in time"),
-                ],
-            },
-            OptionSchema {
-                name: "pause",
-                kind: OptionKind::Duration(millis(10)),
-                about: "how long a node is silent",
-                exceeds: &[],
-            },
-        ],
-        ..Description::new("waiting")
-    };
+    fn system_description() -> Description {
+        Description {
+            options: vec![
+                OptionSchema {
+                    name: "timeout",
+                    kind: OptionKind::DurationRange(millis(30), millis(60)),
+                    about: "how long a node waits",
+                    exceeds: &[
+                        LowerBound::Option("pause", "nobody waits long enough"),
+                        LowerBound::RoundTrips(2, "no answer comes in time"),
+                    ],
+                },
+                OptionSchema {
+                    name: "pause",
+                    kind: OptionKind::Duration(millis(10)),
+                    about: "how long a node is silent",
+                    exceeds: &[],
+                },
+            ],
+            ..Description::new("waiting")
+        }
+    }
 
     #[test]
     fn an_option_is_compared_with_other_options_and_with_the_network() {
@@ -107,7 +109,8 @@ mod tests {
             let options = vec![("pause".to_owned(), OptionValue::Duration(millis(pause)))];
             let latencies =
                 LatencyBounds { round_trip: millis(round_trip), ..LatencyBounds::default() };
-            let too_low = SystemConfig::new(&SYSTEM, options, Vec::new()).too_low(latencies);
+            let too_low = SystemConfig::new(&system_description().into(), options, Vec::new())
+                .too_low(latencies);
             too_low.iter().map(|low| (low.option, low.value, low.threshold)).collect::<Vec<_>>()
         };
 

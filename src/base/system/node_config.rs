@@ -47,7 +47,7 @@ impl NodeConfig {
     #[must_use]
     #[track_caller]
     pub fn nodes_of(&self, kind: &str) -> Vec<NodeId> {
-        let kinds = self.system.system.kinds;
+        let kinds = &self.system.system.kinds;
         let Some(position) = kinds.iter().position(|known| known.name == kind) else {
             let names: Vec<&str> = kinds.iter().map(|known| known.name).collect();
             panic!("the cluster has no kind of node `{kind}`, only `{}`", names.join("`, `"));
@@ -65,7 +65,7 @@ impl NodeConfig {
     #[must_use]
     #[track_caller]
     pub fn is_on(&self, name: &str) -> bool {
-        let description = self.system.system;
+        let description = &self.system.system;
         // A safeguard is on unless the scenario turns it off, as `--without` does. A switch is an
         // option with the values `on` and `off`.
         if description.ablations.iter().any(|safeguard| safeguard.name == name) {

@@ -89,7 +89,7 @@ impl Catalog {
             .iter()
             .map(|(name, scenario)| json!({ "name": name, "about": scenario.about }))
             .collect();
-        let systems = program.descriptions().into_iter().map(system_json).collect();
+        let systems = program.descriptions().iter().map(|system| system_json(system)).collect();
         Ok(Self { program: program.name, first, own, prepared: None, lessons, scenarios, systems })
     }
 
@@ -210,7 +210,7 @@ fn entry(
     let same_name = PATTERNS.iter().find(|pattern| pattern.name == name);
     let is_off = |pattern: &&Pattern| scenario.without.iter().any(|off| off == pattern.name);
     let pattern = same_name.or_else(|| PATTERNS.iter().find(is_off))?;
-    let ablations = scenario.system.description.ablations;
+    let ablations = &scenario.system.description.ablations;
 
     let (chapter, publication) = match same_name.map(|pattern| pattern.origin) {
         Some(PatternOrigin::Chapter(chapter)) => (Some(chapter), None),

@@ -159,7 +159,7 @@ fn renamed(scenario: &Scenario, ids: &Renaming) -> Option<Scenario> {
 /// The cluster of the remaining nodes; `None` if the system does not allow it.
 fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Topology> {
     let cluster = &scenario.cluster;
-    let system = scenario.system.description;
+    let system = &scenario.system.description;
     let members: Vec<NodeId> = cluster.members().collect();
     let is_removed = |node: &NodeId| ids.of(*node).is_none();
     // Named roles cannot be renamed, and a node that has a twin must stay.
@@ -182,7 +182,7 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Topology> {
 
     let mut smaller = cluster.clone();
     if system.is_built_by_user() && !cluster.is_uniform() {
-        smaller = Topology { regions: smaller.regions, ..cluster.resized(system.kinds, &sizes) };
+        smaller = Topology { regions: smaller.regions, ..cluster.resized(&system.kinds, &sizes) };
     } else {
         // Numbered names must match the ids, which appear in messages. Other names stay with their
         // nodes, unless the run is stepped or the nodes know their names.

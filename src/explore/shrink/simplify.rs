@@ -132,7 +132,7 @@ enum Limits {
 /// Returns whether it lowered any.
 fn lower_limits(shrinker: &mut Shrinker<'_>, limits: Limits) -> bool {
     let mut changed = false;
-    for option in shrinker.best().system.description.options {
+    for option in shrinker.best().system.description.options.clone() {
         let (OptionKind::Limit(default) | OptionKind::Size(default)) = option.kind else {
             continue;
         };

@@ -14,7 +14,6 @@ use elara_run::RunError;
 use elara_run::report::{NodeSymptoms, RunReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
-use elara_scenario::systems::is_built_in;
 
 use crate::diagnosis::Effort;
 use crate::failure::{failure_scenario, file_name};
@@ -184,7 +183,7 @@ pub(super) fn replay_hint(system: &dyn System, record: &Scenario, file: &str) ->
     // neither the invariants nor the scripts of a test.
     let is_plain = system.invariants().is_empty() && system.description().other_hosts.is_empty();
     let is_program = !record.system.commands().is_empty();
-    let is_for_elara = is_built_in(record.system.description) || (is_program && is_plain);
+    let is_for_elara = record.system.description.is_built_in() || (is_program && is_plain);
 
     let program = if is_for_elara {
         Some("elara".to_owned())

@@ -64,6 +64,7 @@ fn needs_majority(script: &Script<'_>) -> bool {
         && run
             .overview
             .system
+            .as_ref()
             .is_some_and(|system| system.presentation.patterns.contains(&MAJORITY_QUORUM))
         && !script.words.index().has_groups()
         && replicas.len() == run.overview.cluster.size()

@@ -200,8 +200,12 @@ impl Traffic {
 /// The names and values of the fields of a sent message.
 fn fields(script: &Script<'_>, sent: &Event) -> Vec<(String, String)> {
     let content = script.run.recording.texts.get(&sent.number).map_or("", String::as_str);
-    let protocol =
-        script.run.overview.system.map_or(&[][..], |system| system.presentation.message_fields);
+    let protocol = script
+        .run
+        .overview
+        .system
+        .as_ref()
+        .map_or(&[][..], |system| system.presentation.message_fields);
     message_fields(content, protocol, &script.words)
 }
 

@@ -7,6 +7,7 @@
 //! next message or timer. That scheduler either aims at frequent changes of leader (*leader
 //! churn*), or takes a random *walk*.
 
+use elara_base::system::SwarmKind;
 use elara_base::trace::FaultKind;
 use elara_base::words::join_list;
 use elara_scenario::Scenario;
@@ -165,18 +166,18 @@ fn fixed_key_reason(scenario: &Scenario, keys: &[&str]) -> Option<String> {
 /// not claim to survive them. Each sentence has the call that adds them.
 #[must_use]
 pub fn faults_off(scenario: &Scenario) -> Vec<String> {
-    // Each kind's name in a swarm, its noun, and its variant of `Fault`.
-    const COMMON: [(&str, &str, &str); 7] = [
-        ("partition", "partitions", "Partition"),
-        ("link", "bad links", "Link"),
-        ("pause", "pauses", "Pause"),
-        ("crash", "crashes", "Crash"),
-        ("power-failure", "power failures", "PowerFailure"),
-        ("clock-step", "clock skew", "ClockSkew"),
-        ("sync-failure", "disk errors", "DiskError"),
+    // For each variant of `Fault`: one of its kinds, its noun, and its name.
+    const COMMON: [(SwarmKind, &str, &str); 7] = [
+        (SwarmKind::Sides, "partitions", "Partition"),
+        (SwarmKind::Link, "bad links", "Link"),
+        (SwarmKind::Pause, "pauses", "Pause"),
+        (SwarmKind::Crash, "crashes", "Crash"),
+        (SwarmKind::PowerFailureOfOne, "power failures", "PowerFailure"),
+        (SwarmKind::ClockStep, "clock skew", "ClockSkew"),
+        (SwarmKind::SyncFailure, "disk errors", "DiskError"),
     ];
 
-    let system = scenario.system.description;
+    let system = &scenario.system.description;
     if !system.is_built_by_user() || scenario.nemesis != Nemesis::Swarm(Vec::new()) {
         return Vec::new();
     }

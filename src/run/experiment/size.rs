@@ -185,7 +185,7 @@ fn keep_nodes(scenario: &mut Scenario, mut choose: impl FnMut(u64) -> u64) -> Op
         return None;
     }
 
-    let kinds = scenario.system.description.kinds;
+    let kinds = &scenario.system.description.kinds;
     let mut sizes = scenario.cluster.kind_sizes();
     let stated: usize = sizes.iter().sum();
     for (kind, size) in kinds.iter().zip(&mut sizes) {
@@ -199,7 +199,7 @@ fn keep_nodes(scenario: &mut Scenario, mut choose: impl FnMut(u64) -> u64) -> Op
     if size == stated {
         return None;
     }
-    scenario.cluster = scenario.cluster.resized(kinds, &sizes);
+    scenario.cluster = scenario.cluster.resized(&kinds, &sizes);
     Some(format!("{size} of {stated} nodes"))
 }
 
@@ -273,7 +273,7 @@ fn fewer_keys(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
 fn lower_limits(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let config = scenario.system.config(&[]).expect("only an unknown pattern is an error");
     let mut changes = Vec::new();
-    for option in scenario.system.description.options {
+    for option in &scenario.system.description.options {
         let (to_value, min): (fn(u64) -> OptionValue, u64) = match option.kind {
             OptionKind::Limit(_) => (OptionValue::Count, 1),
             OptionKind::Size(_) => (OptionValue::Size, SIZE_LIMIT_MIN),

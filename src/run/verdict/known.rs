@@ -14,7 +14,7 @@ pub fn triage(scenario: &Scenario) -> impl FnMut(&Property, &Violation) -> Novel
     let known = scenario.known.clone();
     let nodes = scenario.cluster.names.clone();
     let clients = scenario.workload.groups().count();
-    let system = scenario.system.description;
+    let system = scenario.system.description.clone();
     let mut seen = SortedSet::new();
 
     move |property, found| {

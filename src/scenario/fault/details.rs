@@ -167,15 +167,15 @@ pub fn point_keys(target: &mut Target, name: &mut &'static str, keys: &mut Keys<
 
 const POINT: Codec<&'static str> = Codec::new(
     || reference("name"),
-    |json, context| one_of("fault point", fault_points(json, context.system.get())?.to_vec())(json),
+    |json, context| one_of("fault point", fault_points(json, context.system())?)(json),
     |name, _| json!(name),
 );
 
 /// The names of a system's fault points: the places in its code that a scenario can make fail
 /// (failpoints). It is an error at `json` if there are none.
-pub fn fault_points(json: &Json, system: &Description) -> Decoded<&'static [&'static str]> {
+pub fn fault_points(json: &Json, system: &Description) -> Decoded<Vec<&'static str>> {
     if !system.fault_points.is_empty() {
-        return Ok(system.fault_points);
+        return Ok(system.fault_points.clone());
     }
 
     let hint = if system.host.can_have(FaultKind::FaultPoint) {
@@ -248,7 +248,7 @@ pub fn intervention_keys(
 /// Rejects a fault of processes or TCP connections if the scenario's kind of nodes does not support
 /// it. The hint names a similar fault, such as `crash` for `kill-process`.
 pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>) -> Decoded<()> {
-    let host = context.system.get().host;
+    let host = context.system().host;
     if host.can_have(intervention.kind()) {
         return Ok(());
     }

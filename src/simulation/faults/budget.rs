@@ -22,7 +22,7 @@ impl Simulation {
             return false;
         }
 
-        let reason = match exclusion_reason(assumptions.relies_on, fault) {
+        let reason = match exclusion_reason(&assumptions.relies_on, fault) {
             Some(reason) => Some(reason.to_owned()),
             None if fault.traits().process == ProcessEffect::Stopped && !self.may_stop(nodes) => {
                 Some(TOO_MANY_DOWN.to_owned())

@@ -60,7 +60,7 @@ pub struct Assumptions {
     /// The nodes of each further kind, which need a majority of intact disks too.
     pub other_kinds: Vec<SortedSet<NodeId>>,
     /// Further assumptions that the system declares.
-    pub relies_on: &'static [Assumption],
+    pub relies_on: Vec<Assumption>,
     /// Whether the clocks' error may exceed their reported bound even without faults.
     pub clocks_understate: bool,
     /// The longest time that replication takes to fill an empty disk, with the node up and no other
@@ -127,7 +127,7 @@ impl Assumptions {
         voter_sets.extend_from_slice(&self.other_kinds);
         let mut damages: Vec<PastFault<'_>> = Vec::new();
         for (index, current) in faults.iter().enumerate() {
-            if let Some(reason) = unsurvivable_reason(self.relies_on, current.fault) {
+            if let Some(reason) = unsurvivable_reason(&self.relies_on, current.fault) {
                 return Some(BrokenAssumption { at: current.from, reason: reason.to_owned() });
             }
 
@@ -370,8 +370,10 @@ mod tests {
         let clock = MachineFault::Clock(ClockFault::default()).on(Target::Any);
         let fault =
             PastFault { fault: &clock, nodes: &[NodeId(0)], from: seconds(3), to: seconds(4) };
-        let trusting =
-            Assumptions { relies_on: &[Assumption::BoundedClockError], ..Assumptions::default() };
+        let trusting = Assumptions {
+            relies_on: vec![Assumption::BoundedClockError],
+            ..Assumptions::default()
+        };
         let broken =
             |assumptions: &Assumptions| assumptions.broken_by(&[fault]).map(|broken| broken.at);
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, AtMost, Description, LowerBound, NodeKind, OptionKind, OptionSchema,
-    Presentation, ServedBy, SystemConfig,
+    Ablation, Assumption, AtMost, Author, Description, LowerBound, NodeKind, OptionKind,
+    OptionSchema, Presentation, ServedBy, SystemConfig,
 };
 
 use crate::components::engine::EngineOptions;
@@ -16,68 +16,71 @@ use crate::consistent_core::{ConsistentCoreNode, Settings, data_node};
 use crate::options;
 
 /// The description of the system.
-pub static DESCRIPTION: Description = Description {
-    name: "consistent-core",
-    about: "Data nodes that serve partitions, and a small replicated core that assigns the \
-        partitions to them.",
-    options: &OPTIONS,
-    served_by: ServedBy::Leader,
-    promises: Some(&[
-        "linearizability",
-        "mutual-exclusion",
-        "ownership-cover",
-        "watch-completeness",
-        "progress",
-    ]),
-    invariants: &["leader-append-only", "log-matching", "leader-completeness"],
-    relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks],
-    kinds: &[NodeKind { may_lose: AtMost::Count(0), ..NodeKind::MAJORITY }],
-    staleness: |_, _| Duration::ZERO,
-    coverage_points: &[
-        storage::COVERAGE_POINTS,
-        raft::COVERAGE_POINTS,
-        core_state::COVERAGE_POINTS,
-        fenced_store::COVERAGE_POINTS,
-        data_node::COVERAGE_POINTS,
-    ],
-    standard_functions: &functions::OF_KEYS,
-    ablations: &Ablation::list(&ablations::TABLE),
-    presentation: Presentation {
-        synonyms: &["zookeeper", "chubby"],
-        text: "A few nodes, the core, agree by Raft on which nodes are alive and which node owns \
-            each partition. The other nodes report to the core, hold leases, and watch the changes \
-            of owners. The owner of a partition answers reads from memory, and writes each update \
-            to a shared store. The store refuses writes of earlier owners, because their fencing \
-            tokens are too old. One node acts as the store, in place of a disk array or an object \
-            store. Without this node, the system cannot work, and its disk must keep all synced \
-            data. Sources: Burrows, The Chubby Lock Service (2006); Hunt et al., ZooKeeper \
-            (2010).",
-        patterns: &[
-            "write-ahead-log",
-            "heartbeat",
-            "majority-quorum",
-            "generation-clock",
-            "high-water-mark",
-            "replicated-log",
-            "singular-update-queue",
-            "consistent-core",
-            "lease",
-            "state-watch",
-            "fencing-token",
+#[must_use]
+pub fn description() -> Description {
+    Description {
+        about: "Data nodes that serve partitions, and a small replicated core that assigns the \
+            partitions to them.",
+        options: OPTIONS.to_vec(),
+        served_by: ServedBy::Leader,
+        promises: Some(vec![
+            "linearizability",
+            "mutual-exclusion",
+            "ownership-cover",
+            "watch-completeness",
+            "progress",
+        ]),
+        invariants: &["leader-append-only", "log-matching", "leader-completeness"],
+        relies_on: vec![Assumption::FixedMembers, Assumption::DurableDisks],
+        kinds: vec![NodeKind { may_lose: AtMost::Count(0), ..NodeKind::MAJORITY }],
+        staleness: |_, _| Duration::ZERO,
+        coverage_points: &[
+            storage::COVERAGE_POINTS,
+            raft::COVERAGE_POINTS,
+            core_state::COVERAGE_POINTS,
+            fenced_store::COVERAGE_POINTS,
+            data_node::COVERAGE_POINTS,
         ],
-        message_names: &[&[
-            ("Core(PreVote(", "PreVote"),
-            ("Core(PreVoteResponse(", "PreVoteReply"),
-            ("Core(Vote(", "RequestVote"),
-            ("Core(VoteResponse(", "RequestVoteReply"),
-            ("Core(Append(", "AppendEntries"),
-            ("Core(AppendResponse(", "AppendEntriesReply"),
-            ("Core(Snapshot(", "InstallSnapshot"),
-        ]],
-        message_fields: raft::MESSAGE_FIELDS,
-    },
-    ..Description::new("consistent-core")
-};
+        standard_functions: &functions::OF_KEYS,
+        ablations: Ablation::list(&ablations::TABLE),
+        presentation: Presentation {
+            synonyms: &["zookeeper", "chubby"],
+            text: "A few nodes, the core, agree by Raft on which nodes are alive and which node \
+                owns each partition. The other nodes report to the core, hold leases, and watch \
+                the changes of owners. The owner of a partition answers reads from memory, and \
+                writes each update to a shared store. The store refuses writes of earlier owners, \
+                because their fencing tokens are too old. One node acts as the store, in place of \
+                a disk array or an object store. Without this node, the system cannot work, and \
+                its disk must keep all synced data. Sources: Burrows, The Chubby Lock Service \
+                (2006); Hunt et al., ZooKeeper (2010).",
+            patterns: &[
+                "write-ahead-log",
+                "heartbeat",
+                "majority-quorum",
+                "generation-clock",
+                "high-water-mark",
+                "replicated-log",
+                "singular-update-queue",
+                "consistent-core",
+                "lease",
+                "state-watch",
+                "fencing-token",
+            ],
+            message_names: &[&[
+                ("Core(PreVote(", "PreVote"),
+                ("Core(PreVoteResponse(", "PreVoteReply"),
+                ("Core(Vote(", "RequestVote"),
+                ("Core(VoteResponse(", "RequestVoteReply"),
+                ("Core(Append(", "AppendEntries"),
+                ("Core(AppendResponse(", "AppendEntriesReply"),
+                ("Core(Snapshot(", "InstallSnapshot"),
+            ]],
+            message_fields: raft::MESSAGE_FIELDS,
+        },
+        author: Author::Book,
+        ..Description::new("consistent-core")
+    }
+}
 
 const OPTIONS: [OptionSchema; 8] = [
     OptionSchema {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LowerBound, NodeKind, OptionKind, OptionSchema,
+    Ablation, Assumption, Author, Description, LowerBound, NodeKind, OptionKind, OptionSchema,
     Presentation, SystemConfig,
 };
 
@@ -16,46 +16,55 @@ use crate::gossip_membership::GossipMembership;
 use crate::gossip_membership::ablations;
 
 /// The description of the system.
-pub static DESCRIPTION: Description = Description {
-    name: "gossip-membership",
-    about: "Tracks which nodes are alive and which one leads, without a central server.",
-    options: &OPTIONS,
-    promises: Some(&[
-        "convergence",
-        "leader-agreement",
-        // The leader claims to own all keys, so one leader must be left in the end.
-        "ownership-cover",
-        "failure-detector-accuracy",
-    ]),
-    invariants: &["progress"],
-    relies_on: &[Assumption::FixedMembers],
-    staleness: |config, latencies| {
-        settings(config).spreading_time(latencies.nodes) + 2 * latencies.round_trip
-    },
-    coverage_points: &[membership::COVERAGE_POINTS],
-    standard_functions: &[
-        functions::READ,
-        functions::READ_BOUNDED,
-        functions::READ_SESSION,
-        functions::WRITE,
-    ],
-    ablations: &Ablation::list(&ablations::TABLE),
-    kinds: &[NodeKind::REPLICAS],
-    presentation: Presentation {
-        synonyms: &["membership", "serf", "memberlist"],
-        text: "Each node announces itself, and gossip spreads the announcement to all nodes. A \
-            failure detector, which you can choose, decides which nodes have failed. The oldest \
-            member leads: it admits new members, and removes those that have left. If the network \
-            splits, the side with more than half of the nodes continues. A client can write an \
-            announcement at any node (it disappears when the node stops), read the announcements \
-            of all live nodes under a key, and read the members under the key \"members\", with \
-            the leader first. Sources: Demers et al. (1987); Hayashibara et al. (2004); Das, Gupta \
-            and Motivala, SWIM (2002).",
-        patterns: &["gossip-dissemination", "emergent-leader", "phi-accrual", "swim", "heartbeat"],
-        ..Presentation::NONE
-    },
-    ..Description::new("gossip-membership")
-};
+#[must_use]
+pub fn description() -> Description {
+    Description {
+        about: "Tracks which nodes are alive and which one leads, without a central server.",
+        options: OPTIONS.to_vec(),
+        promises: Some(vec![
+            "convergence",
+            "leader-agreement",
+            // The leader claims to own all keys, so one leader must be left in the end.
+            "ownership-cover",
+            "failure-detector-accuracy",
+        ]),
+        invariants: &["progress"],
+        relies_on: vec![Assumption::FixedMembers],
+        staleness: |config, latencies| {
+            settings(config).spreading_time(latencies.nodes) + 2 * latencies.round_trip
+        },
+        coverage_points: &[membership::COVERAGE_POINTS],
+        standard_functions: &[
+            functions::READ,
+            functions::READ_BOUNDED,
+            functions::READ_SESSION,
+            functions::WRITE,
+        ],
+        ablations: Ablation::list(&ablations::TABLE),
+        kinds: vec![NodeKind::REPLICAS],
+        presentation: Presentation {
+            synonyms: &["membership", "serf", "memberlist"],
+            text: "Each node announces itself, and gossip spreads the announcement to all nodes. A \
+                failure detector, which you can choose, decides which nodes have failed. The \
+                oldest member leads: it admits new members, and removes those that have left. If \
+                the network splits, the side with more than half of the nodes continues. A client \
+                can write an announcement at any node (it disappears when the node stops), read \
+                the announcements of all live nodes under a key, and read the members under the \
+                key \"members\", with the leader first. Sources: Demers et al. (1987); Hayashibara \
+                et al. (2004); Das, Gupta and Motivala, SWIM (2002).",
+            patterns: &[
+                "gossip-dissemination",
+                "emergent-leader",
+                "phi-accrual",
+                "swim",
+                "heartbeat",
+            ],
+            ..Presentation::NONE
+        },
+        author: Author::Book,
+        ..Description::new("gossip-membership")
+    }
+}
 
 /// The number of nodes that SWIM asks to ping a silent node.
 const INDIRECT_PINGS: usize = 3;

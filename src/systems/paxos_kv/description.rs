@@ -3,7 +3,7 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, NodeKind, Presentation, ServedBy, SessionSupport,
+    Ablation, Assumption, Author, Description, NodeKind, Presentation, ServedBy, SessionSupport,
     SystemConfig,
 };
 
@@ -14,60 +14,63 @@ use crate::paxos_kv::ablations;
 use crate::paxos_kv::{PaxosKv, Settings};
 
 /// The description of the system.
-pub static DESCRIPTION: Description = Description {
-    name: "paxos-kv",
-    about: "The key-value store of raft-kv, replicated by Paxos with a leader.",
-    options: &options::COMMON,
-    sessions: SessionSupport::Required,
-    served_by: ServedBy::Leader,
-    promises: Some(&[
-        "linearizability",
-        "durability",
-        "state-machine-safety",
-        "consensus",
-        "progress",
-    ]),
-    invariants: &["binding-votes", "fresh-reads", "session-guarantees"],
-    relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
-    survives_lasting_cuts: true,
-    staleness: |config, _| config.duration("staleness-bound"),
-    coverage_points: &[
-        storage::COVERAGE_POINTS,
-        paxos::COVERAGE_POINTS,
-        replicated::COVERAGE_POINTS,
-        lsm::COVERAGE_POINTS,
-    ],
-    standard_functions: &functions::OF_KEYS,
-    ablations: &Ablation::list(&ablations::TABLE),
-    kinds: &[NodeKind::REPLICAS],
-    presentation: Presentation {
-        synonyms: &["multi-paxos"],
-        text: "Each update is the value of one instance of Paxos, and the nodes apply the \
-            instances in order. Only a leader proposes values. A new leader first gets the \
-            promises of a majority, for all instances at once, and then proposes again every value \
-            that may already be chosen. Clients, sessions and reads work as in raft-kv. The \
-            members are fixed. A node whose disk was replaced or damaged stops for good, because \
-            it has forgotten its promises. Source: Lamport, Paxos Made Simple (2001).",
-        patterns: &[
-            "write-ahead-log",
-            "segmented-log",
-            "low-water-mark",
-            "leader-and-followers",
-            "majority-quorum",
-            "high-water-mark",
-            "paxos",
-            "replicated-log",
-            "request-waiting-list",
-            "idempotent-receiver",
-            "follower-reads",
-            "request-batch",
-            "request-pipeline",
+#[must_use]
+pub fn description() -> Description {
+    Description {
+        about: "The key-value store of raft-kv, replicated by Paxos with a leader.",
+        options: options::COMMON.to_vec(),
+        sessions: SessionSupport::Required,
+        served_by: ServedBy::Leader,
+        promises: Some(vec![
+            "linearizability",
+            "durability",
+            "state-machine-safety",
+            "consensus",
+            "progress",
+        ]),
+        invariants: &["binding-votes", "fresh-reads", "session-guarantees"],
+        relies_on: vec![Assumption::FixedMembers, Assumption::NoWipedDisks],
+        survives_lasting_cuts: true,
+        staleness: |config, _| config.duration("staleness-bound"),
+        coverage_points: &[
+            storage::COVERAGE_POINTS,
+            paxos::COVERAGE_POINTS,
+            replicated::COVERAGE_POINTS,
+            lsm::COVERAGE_POINTS,
         ],
-        message_names: &[paxos::MESSAGE_NAMES],
-        message_fields: paxos::MESSAGE_FIELDS,
-    },
-    ..Description::new("paxos-kv")
-};
+        standard_functions: &functions::OF_KEYS,
+        ablations: Ablation::list(&ablations::TABLE),
+        kinds: vec![NodeKind::REPLICAS],
+        presentation: Presentation {
+            synonyms: &["multi-paxos"],
+            text: "Each update is the value of one instance of Paxos, and the nodes apply the \
+                instances in order. Only a leader proposes values. A new leader first gets the \
+                promises of a majority, for all instances at once, and then proposes again every \
+                value that may already be chosen. Clients, sessions and reads work as in raft-kv. \
+                The members are fixed. A node whose disk was replaced or damaged stops for good, \
+                because it has forgotten its promises. Source: Lamport, Paxos Made Simple (2001).",
+            patterns: &[
+                "write-ahead-log",
+                "segmented-log",
+                "low-water-mark",
+                "leader-and-followers",
+                "majority-quorum",
+                "high-water-mark",
+                "paxos",
+                "replicated-log",
+                "request-waiting-list",
+                "idempotent-receiver",
+                "follower-reads",
+                "request-batch",
+                "request-pipeline",
+            ],
+            message_names: &[paxos::MESSAGE_NAMES],
+            message_fields: paxos::MESSAGE_FIELDS,
+        },
+        author: Author::Book,
+        ..Description::new("paxos-kv")
+    }
+}
 
 /// A node with this configuration.
 #[must_use]
@@ -93,7 +96,7 @@ mod tests {
 
     #[test]
     fn the_defaults_of_the_description_are_those_of_the_code() {
-        let settings = settings(&SystemConfig::default_of(&DESCRIPTION));
+        let settings = settings(&SystemConfig::default_of(&description().into()));
         assert_eq!(settings.engine.options, EngineOptions::default());
         assert_eq!(settings.options, ServiceOptions::default());
     }

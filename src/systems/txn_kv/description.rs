@@ -5,7 +5,7 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, Presentation,
+    Ablation, Assumption, Author, Description, LowerBound, OptionKind, OptionSchema, Presentation,
     SystemConfig,
 };
 
@@ -17,56 +17,63 @@ use crate::txn_kv::ownership::Partitioning;
 use crate::txn_kv::{self, Settings, TxnKv};
 
 /// The description of the system.
-pub static DESCRIPTION: Description = Description {
-    name: "txn-kv",
-    about: "Transactions over partitions, each of which is replicated by Raft.",
-    functions: &[functions::TRANSFER, functions::BALANCES],
-    options: &OPTIONS,
-    promises: Some(&["state-machine-safety", "progress"]),
-    invariants: &[
-        "strict-serializable",
-        "linearizability",
-        "durability",
-        "leader-append-only",
-        "log-matching",
-        "leader-completeness",
-    ],
-    relies_on: &[Assumption::BoundedClockError, Assumption::NoRestoredDisks],
-    // A partial cut may lie between the leaders of two groups, which each keep their majority.
-    survives_lasting_cuts: false,
-    staleness: |_, _| Duration::ZERO,
-    coverage_points: &[storage::COVERAGE_POINTS, raft::COVERAGE_POINTS, txn_kv::COVERAGE_POINTS],
-    ablations: &Ablation::list(&ablations::TABLE),
-    presentation: Presentation {
-        synonyms: &["spanner", "cockroachdb", "distributed-sql"],
-        text: "Keys are in partitions, partitions move between groups, and each group is a \
-            replicated log. Any node can coordinate a transaction: the groups lock the keys and \
-            promise to commit, and then one of them writes the decision to its log. Values have \
-            versions, so reads see a consistent snapshot without locks. Versions are timestamps of \
-            hybrid clocks. A transaction stays hidden until its timestamp has passed on every \
-            clock, so that every later transaction sees it. Sources: Corbett et al., Spanner \
-            (2012); Taft et al., CockroachDB (2020).",
-        patterns: &[
-            "write-ahead-log",
-            "segmented-log",
-            "low-water-mark",
-            "heartbeat",
-            "majority-quorum",
-            "generation-clock",
-            "high-water-mark",
-            "replicated-log",
-            "versioned-value",
-            "fixed-partitions",
-            "key-range-partitions",
-            "two-phase-commit",
-            "hybrid-clock",
-            "clock-bound-wait",
+#[must_use]
+pub fn description() -> Description {
+    Description {
+        about: "Transactions over partitions, each of which is replicated by Raft.",
+        functions: &[functions::TRANSFER, functions::BALANCES],
+        options: OPTIONS.to_vec(),
+        promises: Some(vec!["state-machine-safety", "progress"]),
+        invariants: &[
+            "strict-serializable",
+            "linearizability",
+            "durability",
+            "leader-append-only",
+            "log-matching",
+            "leader-completeness",
         ],
-        message_names: &[raft::MESSAGE_NAMES],
-        message_fields: raft::MESSAGE_FIELDS,
-    },
-    ..Description::new("txn-kv")
-};
+        relies_on: vec![Assumption::BoundedClockError, Assumption::NoRestoredDisks],
+        // A partial cut may lie between the leaders of two groups, which each keep their majority.
+        survives_lasting_cuts: false,
+        staleness: |_, _| Duration::ZERO,
+        coverage_points: &[
+            storage::COVERAGE_POINTS,
+            raft::COVERAGE_POINTS,
+            txn_kv::COVERAGE_POINTS,
+        ],
+        ablations: Ablation::list(&ablations::TABLE),
+        presentation: Presentation {
+            synonyms: &["spanner", "cockroachdb", "distributed-sql"],
+            text: "Keys are in partitions, partitions move between groups, and each group is a \
+                replicated log. Any node can coordinate a transaction: the groups lock the keys \
+                and promise to commit, and then one of them writes the decision to its log. Values \
+                have versions, so reads see a consistent snapshot without locks. Versions are \
+                timestamps of hybrid clocks. A transaction stays hidden until its timestamp has \
+                passed on every clock, so that every later transaction sees it. Sources: Corbett \
+                et al., Spanner (2012); Taft et al., CockroachDB (2020).",
+            patterns: &[
+                "write-ahead-log",
+                "segmented-log",
+                "low-water-mark",
+                "heartbeat",
+                "majority-quorum",
+                "generation-clock",
+                "high-water-mark",
+                "replicated-log",
+                "versioned-value",
+                "fixed-partitions",
+                "key-range-partitions",
+                "two-phase-commit",
+                "hybrid-clock",
+                "clock-bound-wait",
+            ],
+            message_names: &[raft::MESSAGE_NAMES],
+            message_fields: raft::MESSAGE_FIELDS,
+        },
+        author: Author::Book,
+        ..Description::new("txn-kv")
+    }
+}
 
 const OPTIONS: [OptionSchema; 14] = [
     options::ELECTION_TIMEOUT,

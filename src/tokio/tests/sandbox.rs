@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant, SystemTime};
@@ -65,7 +66,7 @@ fn an_idle_hour_takes_a_few_events() {
 struct Unenclosed(Cluster);
 
 impl System for Unenclosed {
-    fn description(&self) -> &'static Description {
+    fn description(&self) -> &Arc<Description> {
         self.0.description()
     }
 

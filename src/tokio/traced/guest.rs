@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use elara_base::system::SystemConfig;
-use elara_process::hosts::SERVICE;
+use elara_process::hosts;
 use elara_process::operations;
 use elara_process::program::FIFO_TASKS;
 use serde_json::{Value as Json, json};
@@ -92,7 +92,7 @@ async fn initialise(lines: &mut Lines<BufReader<Receiver>>) -> (NodeId, SystemCo
     // From here on, elara records the output of the service.
     let init_ok = json!({ "type": "init_ok", "in_reply_to": body["msg_id"] });
     println!("\n{}", json!({ "src": body["node_id"], "dest": init["src"], "body": init_ok }));
-    (id, SystemConfig::default_of(&SERVICE).with_node_names(names))
+    (id, SystemConfig::default_of(&hosts::service().into()).with_node_names(names))
 }
 
 /// Prints the part of the state that invariants see, as JSON for elara, whenever all tasks wait and

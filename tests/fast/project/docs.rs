@@ -165,11 +165,13 @@ fn every_command_line_has_options_that_exist() {
     assert!(count > 40, "only {count} command lines were found");
 }
 
-static ANY: Description = Description {
-    fault_points: &["flush-fails"],
-    kinds: &[NodeKind { has_actions: true, ..NodeKind::MAJORITY }],
-    ..Description::new("any")
-};
+fn any_description() -> Description {
+    Description {
+        fault_points: vec!["flush-fails"],
+        kinds: vec![NodeKind { has_actions: true, ..NodeKind::MAJORITY }],
+        ..Description::new("any")
+    }
+}
 
 /// Pieces of JSON: one value, one in each line, or members of an object.
 fn values(block: &str) -> Vec<Value> {
@@ -226,7 +228,7 @@ fn every_scenario_snippet_parses() {
             }
 
             let bytes = scenario.to_string().into_bytes();
-            let read = Scenario::parse_with(&[&ANY], "block", &bytes, &[]);
+            let read = Scenario::parse_with(&[any_description().into()], "block", &bytes, &[]);
             read.unwrap_or_else(|error| panic!("{}: {piece}\n{error}", path.display()));
             count += 1;
         }

@@ -32,11 +32,13 @@ fn every_shipped_scenario_parses_and_fits_the_schema_with_and_without_comments()
     }
 }
 
-static CUSTOM: Description = Description {
-    fault_points: &["flush-fails"],
-    kinds: &[NodeKind { has_actions: true, ..NodeKind::MAJORITY }],
-    ..Description::new("points")
-};
+fn custom() -> Description {
+    Description {
+        fault_points: vec!["flush-fails"],
+        kinds: vec![NodeKind { has_actions: true, ..NodeKind::MAJORITY }],
+        ..Description::new("points")
+    }
+}
 
 #[test]
 fn the_fault_examples_of_the_reference_parse() {
@@ -63,7 +65,8 @@ fn the_fault_examples_of_the_reference_parse() {
         };
 
         // Only a system of your own has fault points and actions.
-        let scenario = Scenario::parse_with(&[&CUSTOM], "s.json", text("points").as_bytes(), &[]);
+        let scenario =
+            Scenario::parse_with(&[custom().into()], "s.json", text("points").as_bytes(), &[]);
         let scenario = scenario.unwrap_or_else(|error| panic!("{}: {error}", form.name));
         assert_eq!(scenario.faults[0].fault.kind().name(), form.name);
 
@@ -80,7 +83,7 @@ fn every_key_is_in_the_reference() {
 
     // `elara explain` describes what belongs to one system.
     let systems = elara_scenario::book::descriptions();
-    let options = systems.iter().flat_map(|system| system.options).map(|option| option.name);
+    let options = systems.iter().flat_map(|system| &system.options).map(|option| option.name);
     let functions = systems.iter().flat_map(|system| system.functions).copied();
     let explained: Vec<&str> = options.chain(functions).collect();
 
@@ -93,14 +96,16 @@ fn every_key_is_in_the_reference() {
 
 #[test]
 fn a_disk_has_the_file_system_of_its_system_and_the_tearing_of_its_file_system() {
-    static LINUX: Description =
-        Description { file_system: FileSystem::Ext4, ..Description::new("linux") };
+    fn linux() -> Description {
+        Description { file_system: FileSystem::Ext4, ..Description::new("linux") }
+    }
     let disk = |keys: &str| {
         let text = format!(
             r#"{{"elara": 1, "name": "a", "duration": "1s", "system": {{"kind": "linux"}},
                 "cluster": {{"nodes": 1}}{keys}}}"#
         );
-        let disk = Scenario::parse_with(&[&LINUX], "a.json", text.as_bytes(), &[]).unwrap().disk;
+        let disk =
+            Scenario::parse_with(&[linux().into()], "a.json", text.as_bytes(), &[]).unwrap().disk;
         (disk.file_system, !disk.tearing.is_never())
     };
 

@@ -1,6 +1,7 @@
 //! The description of a system decides its checkers, options and faults. A system without one is
 //! checked by its behaviour.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::claim::Claim;
@@ -26,7 +27,7 @@ use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{ConcreteFault, ScheduledFault, Target};
 use support::clusters::{Described, opaque};
 
-fn scenario(system: &'static Description) -> Scenario {
+fn scenario(system: impl Into<Arc<Description>>) -> Scenario {
     let operations = [(functions::WRITE, 1), (functions::READ, 1)];
     Scenario {
         workload: WorkloadOptions {
@@ -118,7 +119,7 @@ impl Node for Register {
 
 #[test]
 fn a_system_without_a_description_is_checked_by_its_history() {
-    let scenario = scenario(&elara_base::system::DEFAULT_DESCRIPTION);
+    let scenario = scenario(Description::new("own"));
     let correct = run(&opaque("own", |_| Register::new(Design::Primary)), &scenario);
     assert_eq!(correct.verdict, RunVerdict::Ok, "{correct}");
 
@@ -150,7 +151,7 @@ impl Checker for AlwaysOk {
 #[test]
 fn a_custom_checker_is_added_to_the_others() {
     let system = opaque("own", |_| Register::new(Design::Independent)).checker(|| AlwaysOk);
-    let broken = run(&system, &scenario(&elara_base::system::DEFAULT_DESCRIPTION));
+    let broken = run(&system, &scenario(Description::new("own")));
     assert_eq!(violated(&broken), ["linearizability"], "{broken}");
 }
 
@@ -197,7 +198,7 @@ impl Node for Decree {
 
 #[test]
 fn a_system_without_a_description_is_checked_by_its_claims() {
-    let calm = scenario_without_clients(&elara_base::system::DEFAULT_DESCRIPTION);
+    let calm = scenario_without_clients(Description::new("own"));
     let decree = |design| opaque("own", move |_| Decree { design, chosen: None });
 
     let correct = run(&decree(Design::Primary), &calm);
@@ -229,60 +230,61 @@ impl Node for Slots {
 
 #[test]
 fn the_invariants_of_one_design_apply_only_to_systems_that_promise_them() {
-    static STRICT: Description =
-        Description { invariants: &["log-matching"], ..Description::new("strict") };
-    let slots = run(
-        &opaque("own", |_| Slots),
-        &scenario_without_clients(&elara_base::system::DEFAULT_DESCRIPTION),
-    );
+    fn strict_description() -> Description {
+        Description { invariants: &["log-matching"], ..Description::new("strict") }
+    }
+    let slots = run(&opaque("own", |_| Slots), &scenario_without_clients(Description::new("own")));
     assert_eq!(slots.verdict, RunVerdict::Ok, "{slots}");
 
-    let strict = Described::new(&STRICT, |_, _| Slots);
-    let strict = run(&strict, &scenario_without_clients(&STRICT));
+    let strict = Described::new(strict_description(), |_, _| Slots);
+    let strict = run(&strict, &scenario_without_clients(strict_description()));
     assert_eq!(violated(&strict), ["log-matching"], "{strict}");
 }
 
-fn scenario_without_clients(system: &'static Description) -> Scenario {
+fn scenario_without_clients(system: impl Into<Arc<Description>>) -> Scenario {
     Scenario { workload: WorkloadOptions::default(), ..scenario(system) }
 }
 
 #[test]
 fn a_promise_that_cannot_be_checked_makes_the_run_unknown() {
-    static LOCKS: Description =
-        Description { promises: Some(&["mutual-exclusion"]), ..Description::new("locks") };
-    let system = Described::new(&LOCKS, |_, _| Register::new(Design::Primary));
-    let report = run(&system, &scenario(&LOCKS));
+    fn locks() -> Description {
+        Description { promises: Some(vec!["mutual-exclusion"]), ..Description::new("locks") }
+    }
+    let system = Described::new(locks(), |_, _| Register::new(Design::Primary));
+    let report = run(&system, &scenario(locks()));
     assert_eq!(report.verdict, RunVerdict::Unknown, "{report}");
     assert!(report.unknown_because[0].starts_with("mutual-exclusion"), "{report}");
 }
 
-static REGISTER: Description = Description {
-    options: &[
-        OptionSchema {
-            name: "first",
-            kind: OptionKind::Count(1),
-            about: "what it holds at first",
-            exceeds: &[],
-        },
-        OptionSchema {
-            name: "mode",
-            kind: OptionKind::OneOf(&["plain", "loud"]),
-            about: "whether it marks its starts",
-            exceeds: &[],
-        },
-    ],
-    coverage_points: &[&["register.loud"]],
-    relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
-    ablations: &[Ablation {
-        name: "primary",
-        about: "Every node serves its own copy.",
-        violates: &["linearizability"],
-    }],
-    ..Description::new("register")
-};
+fn register_description() -> Description {
+    Description {
+        options: vec![
+            OptionSchema {
+                name: "first",
+                kind: OptionKind::Count(1),
+                about: "what it holds at first",
+                exceeds: &[],
+            },
+            OptionSchema {
+                name: "mode",
+                kind: OptionKind::OneOf(&["plain", "loud"]),
+                about: "whether it marks its starts",
+                exceeds: &[],
+            },
+        ],
+        coverage_points: &[&["register.loud"]],
+        relies_on: vec![Assumption::FixedMembers, Assumption::NoWipedDisks],
+        ablations: vec![Ablation {
+            name: "primary",
+            about: "Every node serves its own copy.",
+            violates: &["linearizability"],
+        }],
+        ..Description::new("register")
+    }
+}
 
 fn register() -> impl System {
-    Described::new(&REGISTER, |_, config: &SystemConfig| {
+    Described::new(register_description(), |_, config: &SystemConfig| {
         assert_eq!((config.number("first"), config.word("mode")), (7, "plain"));
         Register::new(if config.is_off("primary") { Design::Independent } else { Design::Primary })
     })
@@ -296,7 +298,7 @@ fn read(part: &str, by: &str) -> Result<Scenario, String> {
         "without": [], "coverage": [], "faults": [] }"#;
     assert!(text.contains(part));
     let text = text.replace(part, by);
-    Scenario::parse_with(&[&REGISTER], "r.json", text.as_bytes(), &[])
+    Scenario::parse_with(&[register_description().into()], "r.json", text.as_bytes(), &[])
         .map_err(|error| error.to_string())
 }
 
@@ -308,7 +310,12 @@ fn a_scenario_sets_custom_options_and_ablations() {
 
     let naive = read(r#""without": []"#, r#""without": ["primary"]"#).expect("it is valid");
     assert_eq!(
-        Scenario::parse_with(&[&REGISTER], "r", naive.to_json().as_bytes(), &[]),
+        Scenario::parse_with(
+            &[register_description().into()],
+            "r",
+            naive.to_json().as_bytes(),
+            &[]
+        ),
         Ok(naive.clone())
     );
 
@@ -342,11 +349,11 @@ fn an_unknown_name_of_a_system_is_refused_with_the_nearest_one() {
 /// The parser does not see such a scenario.
 #[test]
 fn a_scenario_made_in_code_gets_the_same_errors() {
-    let choice = || SystemChoice::of(&REGISTER);
+    let choice = || SystemChoice::of(register_description());
     let error_of = |system: SystemChoice, coverage: &[&str], off: &[&str]| {
         let coverage = coverage.iter().map(ToString::to_string).collect();
         let without = off.iter().map(ToString::to_string).collect();
-        let scenario = Scenario { system, coverage, without, ..scenario(&REGISTER) };
+        let scenario = Scenario { system, coverage, without, ..scenario(register_description()) };
         let result = run_on(&register(), &scenario, &RunOptions::default());
         result.expect_err("it is wrong").message
     };
@@ -378,18 +385,24 @@ fn a_fault_that_breaks_an_assumption_makes_the_run_unknown() {
 
 #[test]
 fn a_custom_function_cannot_have_the_name_of_a_built_in_one() {
-    static UNDECLARED: Description = Description::new("named");
-    static DECLARED: Description = Description {
-        functions: &["transfer", "send", "append", "run", "items", "hand-over"],
-        ..Description::new("named")
-    };
-    static WITH_STANDARD: Description = Description {
-        functions: &["hand-over"],
-        standard_functions: &["transfer"],
-        ..Description::new("named")
-    };
+    fn undeclared() -> Description {
+        Description::new("named")
+    }
+    fn declared() -> Description {
+        Description {
+            functions: &["transfer", "send", "append", "run", "items", "hand-over"],
+            ..Description::new("named")
+        }
+    }
+    fn with_standard() -> Description {
+        Description {
+            functions: &["hand-over"],
+            standard_functions: &["transfer"],
+            ..Description::new("named")
+        }
+    }
 
-    let parse = |system: &'static Description, workload: &str| {
+    let parse = |system: Arc<Description>, workload: &str| {
         let text = format!(
             r#"{{ "elara": 1, "name": "n", "system": {{ "kind": "named" }}, "duration": "1s",
                 "cluster": {{ "nodes": 1 }},
@@ -398,17 +411,18 @@ fn a_custom_function_cannot_have_the_name_of_a_built_in_one() {
         Scenario::parse_with(&[system], "n.json", text.as_bytes(), &[])
     };
     for (system, names, is_taken) in [
-        (&DECLARED, &["transfer", "send", "append", "run", "items"][..], true),
-        (&DECLARED, &["hand-over", "write"], false),
-        (&UNDECLARED, &["transfer", "balances", "poll", "reconfigure", "open-session"], true),
-        (&UNDECLARED, &["hand-over", "append"], false),
-        (&WITH_STANDARD, &["hand-over", "transfer"], false),
+        (declared(), &["transfer", "send", "append", "run", "items"][..], true),
+        (declared(), &["hand-over", "write"], false),
+        (undeclared(), &["transfer", "balances", "poll", "reconfigure", "open-session"], true),
+        (undeclared(), &["hand-over", "append"], false),
+        (with_standard(), &["hand-over", "transfer"], false),
     ] {
         for name in names {
             let call = format!(r#""client": 0, "at": "0s", "do": "{name}", "key": 1, "value": 1"#);
             let drawn = format!(r#""operations": {{ "{name}": 1 }}"#);
             for workload in [drawn, format!(r#""script": [{{ {call} }}]"#)] {
-                let error = parse(system, &workload).err().map(|error| error.to_string());
+                let error =
+                    parse(system.clone().into(), &workload).err().map(|error| error.to_string());
                 assert_eq!(error.is_some(), is_taken, "{workload}: {error:?}");
                 assert!(error.is_none_or(|error| error.contains("rename your function")));
             }
@@ -416,5 +430,5 @@ fn a_custom_function_cannot_have_the_name_of_a_built_in_one() {
     }
 
     // The fix that the error suggests.
-    parse(&DECLARED, r#""kind": "bank", "operations": { "transfer": 1 }"#).unwrap();
+    parse(declared().into(), r#""kind": "bank", "operations": { "transfer": 1 }"#).unwrap();
 }

@@ -5,11 +5,13 @@ use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use elara_base::system::Description;
 use support::clusters::Described;
 
-static REGISTER: Description = Description {
-    standard_functions: &["read", "write"],
-    promises: Some(&["progress"]),
-    ..Description::new("register")
-};
+fn register() -> Description {
+    Description {
+        standard_functions: &["read", "write"],
+        promises: Some(vec!["progress"]),
+        ..Description::new("register")
+    }
+}
 
 /// The response of a node to a request.
 enum Response {
@@ -53,7 +55,7 @@ impl Node for Register {
 
 /// The node restarts 100 ms before the end of the load.
 fn run(defect: Defect, set: &[&str]) -> RunReport {
-    let system = Described::new(&REGISTER, move |_, _| Register { defect, has_restarted: false });
+    let system = Described::new(register(), move |_, _| Register { defect, has_restarted: false });
     let text = br#"{ "elara": 1, "name": "late", "system": { "kind": "register" },
         "cluster": { "nodes": 1 }, "network": { "delay": "1ms" },
         "workload": { "clients": [{ "count": 3 }], "rate": 50 },
@@ -61,7 +63,7 @@ fn run(defect: Defect, set: &[&str]) -> RunReport {
         "duration": "3s", "recovery": "20s" }"#;
 
     let set: Vec<_> = set.iter().map(ToString::to_string).collect();
-    let scenario = Scenario::parse_with(&[&REGISTER], "late", text, &set).unwrap();
+    let scenario = Scenario::parse_with(&[register().into()], "late", text, &set).unwrap();
     run_on(&system, &scenario, &RunOptions::default()).unwrap()
 }
 

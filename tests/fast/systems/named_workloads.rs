@@ -45,11 +45,13 @@ impl Node for Store {
     }
 }
 
-static STORE: Description = Description::new("store");
+fn store() -> Description {
+    Description::new("store")
+}
 
 fn run(workload: &str, delay_secs: u64, change: &str) -> RunReport {
     let delay = Duration::from_secs(delay_secs);
-    let system = Described::new(&STORE, move |_, _| Store { delay, ..Store::default() });
+    let system = Described::new(store(), move |_, _| Store { delay, ..Store::default() });
     let scenario = json!({
         "elara": 1, "name": "s", "system": { "kind": "store" }, "cluster": { "nodes": 1 },
         "workload": { "kind": workload, "routing": "fixed" }, "duration": "2s",
@@ -119,8 +121,10 @@ mod of_servers {
     }
 
     fn parse_text(text: &str, changes: &[&str]) -> Result<Scenario, String> {
-        let known: Vec<_> =
-            elara_run::programs::programs().into_iter().map(System::description).collect();
+        let known: Vec<_> = elara_run::programs::programs()
+            .into_iter()
+            .map(|system| system.description().clone())
+            .collect();
         let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
         let scenario = Scenario::parse_with(&known, "s", text.as_bytes(), &changes);
         scenario.inspect(|scenario| scenario.validate().unwrap()).map_err(|error| error.to_string())

@@ -10,14 +10,14 @@ use elara_base::trace::{Event, Fact};
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::world::fault::{ConcreteFault, Target};
 use elara_systems::paxos_kv::PaxosKv;
-use elara_systems::paxos_kv::description::{DESCRIPTION, settings};
+use elara_systems::paxos_kv::description::{description, settings};
 use support::builder::SimulationBuilder;
 
 /// An acceptor that has lost its promises must not answer. It could join a second majority, and
 /// accept a conflicting value.
 #[test]
 fn a_node_with_a_wiped_disk_stops_with_a_reason_and_the_others_continue() {
-    let settings = settings(&SystemConfig::default_of(&DESCRIPTION));
+    let settings = settings(&SystemConfig::default_of(&description().into()));
     let restart = Some(Distribution::Constant(Duration::from_millis(100)));
     let outcome = SimulationBuilder::new(move |_| PaxosKv::new(settings.clone()))
         .nodes(3)

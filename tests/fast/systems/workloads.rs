@@ -2,6 +2,7 @@
 //! functions with arguments, and updates that are never invoked twice.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara::prelude::*;
@@ -17,8 +18,9 @@ use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Topology;
 use support::clusters::{Described, opaque};
 
-static LISTS: Description =
-    Description { promises: Some(&["strict-serializable"]), ..Description::new("lists") };
+fn lists() -> Description {
+    Description { promises: Some(vec!["strict-serializable"]), ..Description::new("lists") }
+}
 
 /// A database of lists on one node. A careless one does not see the writes of the previous
 /// transaction.
@@ -59,7 +61,7 @@ impl Node for Database {
     }
 }
 
-fn scenario(description: &'static Description, workload: WorkloadOptions) -> Scenario {
+fn scenario(description: Arc<Description>, workload: WorkloadOptions) -> Scenario {
     Scenario {
         workload: WorkloadOptions { routing: Routing::Roaming, ..workload },
         duration: Duration::from_secs(3),
@@ -67,11 +69,7 @@ fn scenario(description: &'static Description, workload: WorkloadOptions) -> Sce
     }
 }
 
-fn run(
-    system: &dyn System,
-    description: &'static Description,
-    workload: WorkloadOptions,
-) -> RunReport {
+fn run(system: &dyn System, description: Arc<Description>, workload: WorkloadOptions) -> RunReport {
     let scenario = scenario(description, workload);
     let options = RunOptions { keep_history: true, ..RunOptions::default() };
     run_on(system, &scenario, &options).expect("the scenario can be run")
@@ -81,8 +79,8 @@ fn run(
 fn transactions_are_judged_at_the_level_that_the_system_promises() {
     for is_careless in [false, true] {
         let node = move |_, _: &_| Database { is_careless, ..Database::default() };
-        let system = Described::new(&LISTS, node);
-        let report = run(&system, &LISTS, WorkloadOptions::of(3, &[("txn", 1)]));
+        let system = Described::new(lists(), node);
+        let report = run(&system, lists().into(), WorkloadOptions::of(3, &[("txn", 1)]));
 
         let expected = if is_careless { RunVerdict::Violation } else { RunVerdict::Ok };
         assert_eq!(report.verdict, expected, "{report}");
@@ -94,8 +92,8 @@ fn transactions_are_judged_at_the_level_that_the_system_promises() {
 #[test]
 fn a_run_with_transactions_shrinks_to_those_that_it_needs() {
     let system =
-        Described::new(&LISTS, |_, _| Database { is_careless: true, ..Database::default() });
-    let scenario = scenario(&LISTS, WorkloadOptions::of(3, &[("txn", 1)]));
+        Described::new(lists(), |_, _| Database { is_careless: true, ..Database::default() });
+    let scenario = scenario(lists().into(), WorkloadOptions::of(3, &[("txn", 1)]));
     let options = ShrinkOptions {
         checker: None,
         runs_max: 20_000,
@@ -110,7 +108,7 @@ fn a_run_with_transactions_shrinks_to_those_that_it_needs() {
     assert!(script.len() <= 3, "{script:#?}");
 
     let text = shrunk.scenario.to_json();
-    let again = Scenario::parse_with(&[&LISTS], "again", text.as_bytes(), &[]);
+    let again = Scenario::parse_with(&[lists().into()], "again", text.as_bytes(), &[]);
     assert_eq!(again.expect(&text).workload.script.as_ref(), Some(script));
 }
 
@@ -139,7 +137,7 @@ fn invoked_values(function: &str, retries: Retries) -> Vec<i64> {
     let arguments = vec![("withdraw".to_owned(), (-5, 5))];
     let once = retries == Retries::Off;
     let workload = WorkloadOptions { arguments, once, ..WorkloadOptions::of(2, &[(function, 1)]) };
-    let report = run(&system, system.description(), workload);
+    let report = run(&system, system.description().clone(), workload);
 
     let calls = |event: &&HistoryEvent| {
         event.phase == Phase::Invoke && event.operation.function == function
@@ -166,11 +164,12 @@ fn with_once_an_update_of_unknown_outcome_is_not_retried() {
 
 #[test]
 fn no_update_is_repeated_if_a_checker_needs_unique_values() {
-    static CAUSAL: Description =
-        Description { promises: Some(&["causal-consistency"]), ..Description::new("causal") };
-    for (description, function) in [(&LISTS, "txn"), (&LISTS, "txn-rw"), (&CAUSAL, "write")] {
-        let system = Described::new(description, |_, _| Silent);
-        let report = run(&system, description, WorkloadOptions::of(8, &[(function, 1)]));
+    fn causal() -> Description {
+        Description { promises: Some(vec!["causal-consistency"]), ..Description::new("causal") }
+    }
+    for (description, function) in [(lists(), "txn"), (lists(), "txn-rw"), (causal(), "write")] {
+        let system = Described::new(description.clone(), |_, _| Silent);
+        let report = run(&system, description.into(), WorkloadOptions::of(8, &[(function, 1)]));
 
         let mut updates = report.recording.history;
         updates.retain(|event| event.phase == Phase::Invoke && !event.operation.is_read());

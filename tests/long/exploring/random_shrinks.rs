@@ -44,7 +44,7 @@ fn a_shrunk_run_fails_with_the_original_recovery_phase_and_passes_on_the_correct
     let runs_max: u64 = effort::sample_size(100, 400);
     let cases = (select(&SYSTEMS[..]), any::<[Index; 2]>(), 1..1_000_000_u64, 10..runs_max);
     let results = sample(cases).filter_map(|(system, [pattern, checker], seed, runs)| {
-        let pattern = pattern.get(swarm(system, &[]).unwrap().system.description.ablations).name;
+        let pattern = pattern.get(&swarm(system, &[]).unwrap().system.description.ablations).name;
         let without = format!(r#"without=["{pattern}"]"#);
         let set = [&without, "duration=5s", r#"workload.think={"exponential":"200ms"}"#];
         let set = set.map(str::to_owned);

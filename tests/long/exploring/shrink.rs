@@ -303,7 +303,7 @@ fn a_limit_that_has_to_be_reached_is_lowered() {
         .checker(never_more);
     let scenario = Scenario {
         workload: WorkloadOptions::of(4, &[("buy", 1)]),
-        ..Scenario::new("sale", SystemChoice::of(shop.description()), Topology::of_size(1))
+        ..Scenario::new("sale", SystemChoice::of(shop.description().clone()), Topology::of_size(1))
     };
 
     let shrunk = shrunk(&shop, &scenario);

@@ -2,6 +2,7 @@
 //! that never comes. In both it matters which node is asked, and when.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::slice;
 
 use elara::prelude::*;
 use elara_base::history::Value;
@@ -180,10 +181,12 @@ impl Node for Locks {
     }
 }
 
-static STAMPS: Description =
-    Description { promises: Some(&["linearizability"]), ..Description::new("last-write-wins") };
-static LOCKS: Description =
-    Description { promises: Some(&["progress"]), ..Description::new("locks") };
+fn stamps() -> Description {
+    Description { promises: Some(vec!["linearizability"]), ..Description::new("last-write-wins") }
+}
+fn locks() -> Description {
+    Description { promises: Some(vec!["progress"]), ..Description::new("locks") }
+}
 
 /// Reads a scenario of random operations that any node may be asked for.
 fn scenario(system: &dyn System, rest: &str) -> Scenario {
@@ -194,7 +197,7 @@ fn scenario(system: &dyn System, rest: &str) -> Scenario {
               "network": {{ "delay": {{ "uniform": ["0.5ms", "2ms"] }}, "loss": 0.001 }},
               {rest} }}"#
     );
-    Scenario::parse_with(&[system.description()], "it.json", text.as_bytes(), &[])
+    Scenario::parse_with(slice::from_ref(system.description()), "it.json", text.as_bytes(), &[])
         .unwrap_or_else(|error| panic!("{error}"))
 }
 
@@ -221,7 +224,7 @@ fn shrunk(system: &dyn System, scenario: &Scenario, checker: &str) -> Shrunk {
 
 #[test]
 fn clocks_of_different_rates_need_time_and_two_writes() {
-    let system = Described::new(&STAMPS, |_, _| LastWriteWins::default());
+    let system = Described::new(stamps(), |_, _| LastWriteWins::default());
     let mut scenario = scenario(
         &system,
         r#""clock": { "drift-ppm": { "uniform": [-500, 500] } },
@@ -237,7 +240,7 @@ fn clocks_of_different_rates_need_time_and_two_writes() {
 
 #[test]
 fn an_unanswered_request_shrinks_to_the_operations_that_block_it() {
-    let system = Described::new(&LOCKS, |_, _| Locks::default());
+    let system = Described::new(locks(), |_, _| Locks::default());
     let mut scenario = scenario(
         &system,
         r#""workload": { "clients": [{ "count": 4 }], "routing": "roaming" },

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use elara_base::node::context::Context;
 use elara_base::node::disk::{FileId, OpenMode};
@@ -67,14 +68,17 @@ fn never_twice() -> impl Checker {
     })
 }
 
-static COUNTERS: Description = Description {
-    promises: Some(&["progress"]),
-    coverage_points: &[&["counter.founded", "counter.restarted", "counter.doubled"]],
-    ..Description::new("counters")
-};
+fn counters_description() -> Description {
+    Description {
+        promises: Some(vec!["progress"]),
+        coverage_points: &[&["counter.founded", "counter.restarted", "counter.doubled"]],
+        ..Description::new("counters")
+    }
+}
 
 pub(super) fn counters() -> impl System {
-    Described::new(&COUNTERS, |_, _| Counter::default()).checker(|| Box::new(never_twice()))
+    Described::new(counters_description(), |_, _| Counter::default())
+        .checker(|| Box::new(never_twice()))
 }
 
 fn scenario() -> Scenario {
@@ -90,7 +94,12 @@ fn scenario() -> Scenario {
     }"#;
 
     // No run reaches the second coverage point, so it is not asked for in the runs themselves.
-    let read = Scenario::parse_with(&[&COUNTERS], "counting.json", text.as_bytes(), &[]);
+    let read = Scenario::parse_with(
+        &[counters_description().into()],
+        "counting.json",
+        text.as_bytes(),
+        &[],
+    );
     let mut scenario = read.expect("it is valid");
     scenario.coverage.pop();
     scenario
@@ -224,7 +233,7 @@ fn a_sweep_that_is_stopped_has_run_the_first_seeds() {
 fn failures_behind_a_run_that_is_cut_off_are_kept() {
     // The thread that asks first hangs until the other has made 20 runs. Each starts 6 nodes.
     static STARTS: AtomicU64 = AtomicU64::new(0);
-    let system = Described::new(&COUNTERS, |_, _| {
+    let system = Described::new(counters_description(), |_, _| {
         STARTS.fetch_add(1, Ordering::Relaxed);
         Counter::default()
     });
@@ -262,7 +271,7 @@ fn the_record_of_a_failure_reproduces_its_run() {
     let mut scenario = scenario();
     let fault = r#"nemesis=[{ "power-failure": "any", "every": "400ms", "restart": "50ms" }]"#;
     let text = scenario.to_json();
-    let systems: &[&'static Description] = &[&COUNTERS];
+    let systems: &[Arc<Description>] = &[counters_description().into()];
     scenario = Scenario::parse_with(systems, "random", text.as_bytes(), &[fault.into()])
         .expect("it is valid");
 
@@ -337,7 +346,7 @@ impl Node for Leaky {
 fn a_planted_nondeterminism_is_found_by_the_runs_that_are_made_twice() {
     let mut scenario = scenario();
     scenario.coverage.clear();
-    let leaky = Described::new(&COUNTERS, |_, _| Leaky);
+    let leaky = Described::new(counters_description(), |_, _| Leaky);
 
     let mut different = BTreeSet::new();
     let mut observer = SweepObserver {
@@ -374,12 +383,16 @@ fn coverage_points_that_no_run_reached_are_named_and_doubts_are_grouped() {
     assert_eq!(doubt.runs, report.unknown);
 }
 
+/// The description of the systems that wrap [`counters`].
+pub(super) static COUNTERS: LazyLock<Arc<Description>> =
+    LazyLock::new(|| counters_description().into());
+
 /// A system that is itself broken: its seventh cluster cannot be built.
 #[derive(Default)]
 struct Broken(AtomicU64);
 
 impl System for Broken {
-    fn description(&self) -> &'static Description {
+    fn description(&self) -> &Arc<Description> {
         &COUNTERS
     }
 

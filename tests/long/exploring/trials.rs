@@ -2,6 +2,7 @@
 //! hides an error of the machine.
 
 use std::iter::successors;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use elara_run::systems::{HostResult, PlannedRun, Simulate, System};
 use elara_scenario::Scenario;
 use support::failure_of;
 
-use super::sweep::{counters, pool};
+use super::sweep::{COUNTERS, counters, pool};
 
 const ERROR: &str = "this machine has run out of processes";
 
@@ -33,8 +34,8 @@ struct Flaky {
 }
 
 impl System for Flaky {
-    fn description(&self) -> &'static Description {
-        counters().description()
+    fn description(&self) -> &Arc<Description> {
+        &COUNTERS
     }
 
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {

@@ -99,7 +99,7 @@ fn check_ablations(is_selected: impl Fn(&str) -> bool) {
             assert!(has_failed || is_swarm(file), "{file}: no run failed without {:?}", pair.off);
         }
         if is_swarm(file) {
-            for ablation in scenario.system.description.ablations {
+            for ablation in &scenario.system.description.ablations {
                 findings.add(file, &[ablation.name.to_owned()]);
             }
         }
@@ -129,7 +129,7 @@ fn each_pattern_is_off_in_an_ablation_that_must_fail() {
     let paired: BTreeSet<String> = pairs.flat_map(|pair| pair.off).collect();
 
     for system in elara_scenario::book::descriptions() {
-        for ablation in system.ablations {
+        for ablation in &system.ablations {
             assert!(paired.contains(ablation.name), "{}", ablation.name);
         }
     }

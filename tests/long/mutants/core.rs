@@ -19,7 +19,7 @@ use elara_run::run_on;
 use elara_scenario::Scenario;
 use elara_systems::components::core_state::{MemberReport, Owners};
 use elara_systems::components::fenced_store::StoreAction;
-use elara_systems::consistent_core::description::{DESCRIPTION, settings};
+use elara_systems::consistent_core::description::{description, settings};
 use elara_systems::consistent_core::{
     ConsistentCoreNode, CoreUpdate, Message, OnTable, OwnerUpdate, Parts, Subscription, Timer,
 };
@@ -219,7 +219,7 @@ impl Node for MutantNode {
 }
 
 fn run(mistake: Mistake, scenario: &Scenario, seed: u64) -> RunReport {
-    let system = Described::new(&DESCRIPTION, move |_, config| MutantNode::new(mistake, config));
+    let system = Described::new(description(), move |_, config| MutantNode::new(mistake, config));
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(&system, scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }

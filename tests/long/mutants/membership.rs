@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::claim::Claim;
@@ -345,23 +346,27 @@ impl Node for MembershipNode {
     }
 }
 
-static GOSSIP: Description = Description {
-    promises: Some(&["convergence"]),
-    staleness: |_, _| ROUND,
-    ..Description::new("tellers")
-};
+fn gossip() -> Description {
+    Description {
+        promises: Some(vec!["convergence"]),
+        staleness: |_, _| ROUND,
+        ..Description::new("tellers")
+    }
+}
 
-static MEMBERSHIP: Description = Description {
-    promises: Some(&["leader-agreement", "ownership-cover"]),
-    staleness: |_, _| ROUND,
-    ..Description::new("greeters")
-};
+fn membership() -> Description {
+    Description {
+        promises: Some(vec!["leader-agreement", "ownership-cover"]),
+        staleness: |_, _| ROUND,
+        ..Description::new("greeters")
+    }
+}
 
 fn at(millis: u64, fault: ConcreteFault) -> ScheduledFault {
     ScheduledFault::new(Instant::ZERO + Duration::from_millis(millis), fault)
 }
 
-fn scenario(system: &'static Description, nodes: usize, faults: Vec<ScheduledFault>) -> Scenario {
+fn scenario(system: Arc<Description>, nodes: usize, faults: Vec<ScheduledFault>) -> Scenario {
     let workload =
         WorkloadOptions { timeout: Duration::from_millis(1), ..WorkloadOptions::default() };
     let mut scenario = Scenario {
@@ -387,12 +392,12 @@ fn run_gossip(mistake: Mistake, heal_scope: HealScope, seed: u64) -> RunReport {
     let scenario = Scenario {
         heal_scope: Some(heal_scope),
         recovery: 30 * ROUND,
-        ..scenario(&GOSSIP, 16, vec![at(7_900, crash)])
+        ..scenario(gossip().into(), 16, vec![at(7_900, crash)])
     };
 
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(
-        &Described::new(&GOSSIP, move |_, _| GossipNode::new(mistake, detects_failures)),
+        &Described::new(gossip(), move |_, _| GossipNode::new(mistake, detects_failures)),
         &scenario,
         &options,
     )
@@ -425,8 +430,8 @@ fn run_membership(mistake: Mistake, seed: u64) -> RunReport {
     ];
 
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    let system = Described::new(&MEMBERSHIP, move |_, _| MembershipNode::new(mistake));
-    run_on(&system, &scenario(&MEMBERSHIP, nodes as usize, faults), &options)
+    let system = Described::new(membership(), move |_, _| MembershipNode::new(mistake));
+    run_on(&system, &scenario(membership().into(), nodes as usize, faults), &options)
         .unwrap_or_else(|error| panic!("{error}"))
 }
 

@@ -7,7 +7,7 @@ use elara_patterns::lamport_clock::Timestamp;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_systems::quorum_kv::description::{DESCRIPTION, settings};
+use elara_systems::quorum_kv::description::{description, settings};
 use elara_systems::quorum_kv::object::write_cart;
 use elara_systems::quorum_kv::{Parts, QuorumKv};
 use support::clusters::Described;
@@ -17,8 +17,8 @@ const CARTS: &str = "scenarios/patterns/18-version-vector.json";
 const REGISTERS: &str = "scenarios/patterns/22-lamport-clock.json";
 
 fn run(file: &str, parts: Parts, seed: u64) -> RunReport {
-    let settings = settings(&SystemConfig::default_of(&DESCRIPTION));
-    let system = Described::new(&DESCRIPTION, move |id, _| QuorumKv::new(id, settings, parts));
+    let settings = settings(&SystemConfig::default_of(&description().into()));
+    let system = Described::new(description(), move |id, _| QuorumKv::new(id, settings, parts));
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(&system, &load(file), &options).unwrap_or_else(|error| panic!("{error}"))
 }

@@ -24,7 +24,7 @@ use elara_systems::components::replicated::sessions::Sessions;
 use elara_systems::components::replicated::state_machine::{ApplyResult, StateMachine};
 use elara_systems::components::replicated::{Replicated, ServiceSettings};
 use elara_systems::components::storage::ReadRetries;
-use elara_systems::raft_kv::description::{DESCRIPTION, settings};
+use elara_systems::raft_kv::description::{description, settings};
 use elara_systems::raft_kv::{self, Settings};
 use support::Mutants;
 use support::clusters::Described;
@@ -310,7 +310,7 @@ fn run<N: Node<Message: elara_base::node::Message>>(
     scenario: &Scenario,
     seed: u64,
 ) -> RunReport {
-    let system = Described::new(&DESCRIPTION, move |_, config| node(mistake, config));
+    let system = Described::new(description(), move |_, config| node(mistake, config));
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(&system, scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }

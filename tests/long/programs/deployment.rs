@@ -7,7 +7,6 @@ use elara_base::trace::Stage;
 use elara_run::options::RunOptions;
 use elara_run::programs::programs;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_run::systems::System;
 use elara_scenario::{Scenario, ScenarioError};
 use serde_json::{Value, json};
 
@@ -24,7 +23,7 @@ pub fn parse(keys: &Value) -> Result<Scenario, ScenarioError> {
         scenario["workload"]["kind"] = json!("commands");
     }
 
-    let known: Vec<_> = programs().into_iter().map(System::description).collect();
+    let known: Vec<_> = programs().into_iter().map(|system| system.description().clone()).collect();
     Scenario::parse_with(&known, "s.json", scenario.to_string().as_bytes(), &[])
 }
 

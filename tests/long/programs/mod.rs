@@ -44,7 +44,6 @@ use elara_run::options::RunOptions;
 use elara_run::programs::programs;
 use elara_run::report::RunReport;
 use elara_run::run_on;
-use elara_run::systems::System;
 use elara_scenario::Scenario;
 use support::needs;
 
@@ -94,7 +93,7 @@ pub fn run(command: &str, workload: &str, set: &[&str]) -> RunReport {
 
 /// A valid scenario of programs or servers, with these values of `--set`.
 fn parse(text: &str, set: &[String]) -> Scenario {
-    let known: Vec<_> = programs().into_iter().map(System::description).collect();
+    let known: Vec<_> = programs().into_iter().map(|system| system.description().clone()).collect();
     let scenario = Scenario::parse_with(&known, "s.json", text.as_bytes(), set);
     scenario.unwrap_or_else(|error| panic!("{error}"))
 }
@@ -102,7 +101,7 @@ fn parse(text: &str, set: &[String]) -> Scenario {
 /// Makes one run on this thread. The command line would repeat one that fails, to explain it.
 fn run_with(scenario: &Scenario, options: &RunOptions) -> RunReport {
     let system =
-        programs().into_iter().find(|system| system.description() == scenario.system.description);
+        programs().into_iter().find(|system| system.description().name == scenario.system.name());
     let report = run_on(system.expect("it is known"), scenario, options);
     report.unwrap_or_else(|error| panic!("{error}"))
 }

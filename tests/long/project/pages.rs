@@ -110,7 +110,7 @@ fn systems_page(systems: &[&dyn System]) -> String {
         );
 
         text += "| option | default | meaning |\n|---|---|---|\n";
-        for option in system.options {
+        for option in &system.options {
             let default = default_value(option.kind).map(|value| format!("`{value}`"));
             let default = default.unwrap_or_default();
             text += &format!("| `{}` | {default} | {} |\n", option.name, option.about);

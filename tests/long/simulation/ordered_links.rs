@@ -12,7 +12,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
-use elara_base::system::{DEFAULT_DESCRIPTION, Description};
+use elara_base::system::Description;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_checkers::{Checker, Property, Verdict, Violation, When};
 use elara_run::options::RunOptions;
@@ -30,7 +30,9 @@ use elara_simulation::world::options::{LinkOptions, NetworkOptions};
 use support::builder::SimulationBuilder;
 use support::clusters::Described;
 
-static STREAMS: Description = Description { promises: Some(&[]), ..DEFAULT_DESCRIPTION };
+fn streams() -> Description {
+    Description { promises: Some(Vec::new()), ..Description::new("own") }
+}
 
 #[derive(Clone, Debug, Hash)]
 struct Numbered(u64);
@@ -118,7 +120,7 @@ enum Links {
 
 fn run(seed: u64, links: Links) -> RunReport {
     let ordered = links == Links::Ordered;
-    let system = Described::new(&STREAMS, move |_, _| Streamer {
+    let system = Described::new(streams(), move |_, _| Streamer {
         is_strict: ordered,
         ..Streamer::default()
     })
@@ -136,7 +138,7 @@ fn run(seed: u64, links: Links) -> RunReport {
         network: NetworkOptions { link, ordered, ..NetworkOptions::default() },
         nemesis: Nemesis::Swarm(Vec::new()),
         duration: Duration::from_secs(20),
-        ..Scenario::new("streams", SystemChoice::of(&STREAMS), Topology::of_size(4))
+        ..Scenario::new("streams", SystemChoice::of(streams()), Topology::of_size(4))
     };
 
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };

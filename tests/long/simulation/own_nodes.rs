@@ -182,7 +182,7 @@ fn custom_nodes_may_have_custom_functions() {
     let workload = WorkloadOptions::of(2, &[("increment-twice", 1)]);
     let scenario = Scenario { workload, system: SystemChoice::own(), ..calm() };
 
-    let systems = [scenario.system.description];
+    let systems = [scenario.system.description.clone()];
     let text = scenario.to_json();
     let read = Scenario::parse_with(&systems, "twice.json", text.as_bytes(), &[]);
     assert_eq!(read.as_ref(), Ok(&scenario));
@@ -202,7 +202,7 @@ fn nodes_that_answer_no_read_are_checked_by_their_custom_checker() {
         &system,
         &Scenario {
             name: "deaf-counters".into(),
-            system: SystemChoice::of(system.description()),
+            system: SystemChoice::of(system.description().clone()),
             ..calm()
         },
         1..=3,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::slice;
 
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
@@ -91,7 +92,12 @@ fn parse(system: &dyn System, keys: &str) -> Result<Scenario, String> {
         r#"{{ "elara": 1, "name": "steps", "system": {{ "kind": "announcers" }},
         "cluster": {{ "nodes": 3 }}, "workload": {{ "clients": [] }}, "duration": "2s", {keys} }}"#
     );
-    let parsed = Scenario::parse_with(&[system.description()], "steps.json", text.as_bytes(), &[]);
+    let parsed = Scenario::parse_with(
+        slice::from_ref(system.description()),
+        "steps.json",
+        text.as_bytes(),
+        &[],
+    );
     parsed.map_err(|error| error.to_string())
 }
 

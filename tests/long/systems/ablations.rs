@@ -20,16 +20,19 @@ use support::clusters::Described;
 /// A system of your own is held to its ablations like those that come with elara.
 #[test]
 fn a_pattern_that_is_not_needed_or_does_not_help_is_reported() {
-    static PLACEBO: Description = Description {
-        promises: Some(&["progress"]),
-        ablations: &[Ablation {
-            name: "pre-vote",
-            about: "Nothing changes.",
-            violates: &["progress"],
-        }],
-        ..Description::new("placebo")
-    };
-    let system = |is_mute: bool| Described::new(&PLACEBO, move |_, _| Echo { is_mute });
+    fn placebo_description() -> Description {
+        Description {
+            promises: Some(vec!["progress"]),
+            ablations: vec![Ablation {
+                name: "pre-vote",
+                about: "Nothing changes.",
+                violates: &["progress"],
+            }],
+            ..Description::new("placebo")
+        }
+    }
+    let system =
+        |is_mute: bool| Described::new(placebo_description(), move |_, _| Echo { is_mute });
     let answering = system(false);
     let silent = system(true);
 
@@ -42,7 +45,7 @@ fn a_pattern_that_is_not_needed_or_does_not_help_is_reported() {
         ablations: vec![pair],
         duration: Duration::from_secs(1),
         workload: WorkloadOptions::of(1, &[("read", 1)]),
-        ..Scenario::new("calm", SystemChoice::of(&PLACEBO), Topology::of_size(1))
+        ..Scenario::new("calm", SystemChoice::of(placebo_description()), Topology::of_size(1))
     };
     let options = AblateOptions { seeds: 3, ..AblateOptions::default() };
     let row = |tested: &dyn System| ablate(tested, &scenario, &options).expect("it runs").remove(0);
@@ -110,23 +113,23 @@ fn every_naive_design_passes_a_calm_run() {
     let stories = [
         (
             "scenarios/west-coast-partition.json",
-            elara_systems::raft_kv::description::DESCRIPTION.ablations,
+            elara_systems::raft_kv::description::description().ablations,
         ),
         (
             "scenarios/paxos-kv/west-coast-partition.json",
-            elara_systems::paxos_kv::description::DESCRIPTION.ablations,
+            elara_systems::paxos_kv::description::description().ablations,
         ),
         (
             "scenarios/patterns/29-emergent-leader.json",
-            elara_systems::gossip_membership::description::DESCRIPTION.ablations,
+            elara_systems::gossip_membership::description::description().ablations,
         ),
         (
             "scenarios/patterns/25-consistent-core.json",
-            elara_systems::consistent_core::description::DESCRIPTION.ablations,
+            elara_systems::consistent_core::description::description().ablations,
         ),
     ];
     for (story, ablations) in stories {
-        assert_pass_without_faults(support::load(story), ablations);
+        assert_pass_without_faults(support::load(story), &ablations);
     }
 }
 

@@ -18,7 +18,7 @@ use elara_simulation::world::fault::{
     ConcreteFault, Partition, PartitionMode, PartitionShape, Target,
 };
 use elara_systems::gossip_membership::GossipMembership;
-use elara_systems::gossip_membership::description::{DESCRIPTION, settings};
+use elara_systems::gossip_membership::description::{description, settings};
 use support::builder::SimulationBuilder;
 
 /// Checks that all others suspect a node soon after it stopped, and nobody else.
@@ -106,7 +106,7 @@ impl Checker for OneLeader {
 /// The others must detect the loss of one node, but the leader must detect the loss of many.
 #[test]
 fn an_isolated_leader_steps_down_before_another_one_leads() {
-    let settings = settings(&SystemConfig::default_of(&DESCRIPTION));
+    let settings = settings(&SystemConfig::default_of(&description().into()));
     let sizes = effort::sample_size([(5, 5), (50, 1), (100, 1)], [(5, 5), (50, 5), (200, 1)]);
     for (nodes, seeds) in sizes {
         for seed in 1..=seeds {
@@ -135,7 +135,7 @@ fn an_isolated_leader_steps_down_before_another_one_leads() {
 
 /// One of this many nodes crashes for good, and one message in twenty is lost.
 fn crash(nodes: usize, seed: u64) -> Outcome {
-    let settings = settings(&SystemConfig::default_of(&DESCRIPTION));
+    let settings = settings(&SystemConfig::default_of(&description().into()));
     // Somebody pings it within ten rounds, the suspicion spreads, and its time to refute it passes.
     let within =
         10 * settings.period + settings.spreading_time(nodes) + settings.refutation_time(nodes);

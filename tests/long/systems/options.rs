@@ -1,7 +1,9 @@
 //! No system has a violation or panics because of its options: without any, or with one at ten
 //! times or a tenth of its default.
 
-use elara_base::system::{DEFAULT_DESCRIPTION, Description, OptionValue};
+use std::sync::Arc;
+
+use elara_base::system::{Description, OptionValue};
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::warnings::warnings;
 use elara_scenario::Scenario;
@@ -9,8 +11,8 @@ use elara_scenario::book::descriptions;
 
 const CRASH: &str = r#"faults=[{"at":"1s","crash":"n1","restart":"0.5s"}]"#;
 
-fn shipped() -> impl Iterator<Item = &'static Description> {
-    descriptions().into_iter().filter(|system| **system != DEFAULT_DESCRIPTION)
+fn shipped() -> impl Iterator<Item = Arc<Description>> {
+    descriptions().into_iter().filter(|system| system.is_built_in())
 }
 
 fn scenario(system: &Description, set: &[&str]) -> Scenario {
@@ -45,7 +47,7 @@ fn is_wrong(run: &RunReport) -> bool {
 #[test]
 fn every_system_is_ok_without_any_option() {
     for system in shipped() {
-        let scenario = scenario(system, &[]);
+        let scenario = scenario(&system, &[]);
         assert_eq!(warnings(&scenario), []);
         let run = support::run(&scenario, 1, &[]);
         assert_eq!(run.verdict, RunVerdict::Ok, "{system:?}: {run}");
@@ -57,10 +59,10 @@ fn no_option_at_ten_times_or_a_tenth_causes_a_violation() {
     let mut wrong = Vec::new();
     for system in shipped() {
         let base = scenario(
-            system,
+            &system,
             &["network.delay=1ms", "disk.sync=1ms", "workload.think=100ms", CRASH],
         );
-        for option in system.options {
+        for option in &system.options {
             let Some(default) = option.kind.default_value() else { continue };
             for value in [1, 100].into_iter().filter_map(|tenths| scaled(&default, tenths)) {
                 let system = base.system.clone().with(option.name, value);
@@ -87,7 +89,7 @@ fn slow_machines_and_unusual_clients_cause_no_violation() {
     for system in shipped() {
         for setting in settings.split(' ') {
             let scenario =
-                scenario(system, &["network.delay=1ms", "workload.think=100ms", setting]);
+                scenario(&system, &["network.delay=1ms", "workload.think=100ms", setting]);
             let run = support::run(&scenario, 1, &[]);
             if is_wrong(&run) {
                 wrong.push(format!("{system:?} with {setting}: {run}"));
@@ -104,7 +106,7 @@ fn every_system_serves_the_functions_that_it_lists() {
         for function in system.functions.iter().chain(system.standard_functions) {
             let operations = format!(r#"workload.operations={{"{function}":1}}"#);
             let set = ["network.delay=1ms", "workload.think=300ms", &operations];
-            let run = support::run(&scenario(system, &set), 1, &[]);
+            let run = support::run(&scenario(&system, &set), 1, &[]);
 
             // If nothing was sent, the recovery phase has nothing to poll.
             let is_served = if *function == "poll" {

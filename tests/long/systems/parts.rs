@@ -72,8 +72,9 @@ struct Hub {
 impl Hub {
     fn new() -> Self {
         let store = |index: u32| {
-            let mut settings =
-                description::settings(&SystemConfig::default_of(&description::DESCRIPTION));
+            let mut settings = description::settings(&SystemConfig::default_of(
+                &description::description().into(),
+            ));
             settings.engine.options.directory = format!("store-{index}");
             Store(RaftKv::new(settings), Outbox::default())
         };
@@ -143,21 +144,23 @@ impl Node for Hub {
     }
 }
 
-static HUB: Description = Description {
-    sessions: SessionSupport::Required,
-    promises: Some(&[
-        "linearizability",
-        "durability",
-        "state-machine-safety",
-        "convergence",
-        "progress",
-    ]),
-    ..Description::new("hub")
-};
+fn hub() -> Description {
+    Description {
+        sessions: SessionSupport::Required,
+        promises: Some(vec![
+            "linearizability",
+            "durability",
+            "state-machine-safety",
+            "convergence",
+            "progress",
+        ]),
+        ..Description::new("hub")
+    }
+}
 
 #[test]
 fn a_node_of_two_stores_and_a_gossiping_part_survives_power_failures() {
-    let system = Described::new(&HUB, |_, _| Hub::new());
+    let system = Described::new(hub(), |_, _| Hub::new());
     let file = r#"{ "elara": 1, "name": "hub", "system": { "kind": "hub" },
         "cluster": { "nodes": 5 },
         "workload": {
@@ -167,8 +170,8 @@ fn a_node_of_two_stores_and_a_gossiping_part_survives_power_failures() {
         "nemesis": [{ "power-failure": "majority", "every": { "exponential": "4s" },
             "restart": "1s" }],
         "duration": "15s", "checks": "default" }"#;
-    let scenario =
-        Scenario::parse_with(&[&HUB], "hub.json", file.as_bytes(), &[]).expect("a scenario");
+    let scenario = Scenario::parse_with(&[hub().into()], "hub.json", file.as_bytes(), &[])
+        .expect("a scenario");
 
     for seed in 1..=effort::sample_size(2, 8) {
         let options = RunOptions { seed: Some(seed), ..RunOptions::default() };

@@ -23,7 +23,7 @@ use elara_simulation::world::fault::{
 };
 use elara_systems::components::engine::EngineOptions;
 use elara_systems::raft_kv::RaftKv;
-use elara_systems::raft_kv::description::{DESCRIPTION, settings};
+use elara_systems::raft_kv::description::{description, settings};
 
 /// One situation.
 struct Situation {
@@ -115,7 +115,7 @@ impl Situation {
             Distribution::Uniform(Duration::from_micros(500), Duration::from_millis(3));
 
         let off = self.off.iter().map(ToString::to_string).collect();
-        let mut settings = settings(&SystemConfig::new(&DESCRIPTION, Vec::new(), off));
+        let mut settings = settings(&SystemConfig::new(&description().into(), Vec::new(), off));
         settings.engine.options = self.options;
         settings.engine.members = self.members;
         Simulation::new(options, move |_| RaftKv::new(settings.clone()), checkers).run()

@@ -1,6 +1,7 @@
 //! Nodes in Rust that are stuck, or that diverge without being stuck, never pass.
 
 use std::num::NonZeroU64;
+use std::slice;
 
 use elara::prelude::*;
 use elara::run::{RunOptions, run_on};
@@ -23,7 +24,9 @@ fn no_stuck_node_passes() {
         let defect = case.defect;
         let system = opaque("own", move |_| Store::new(defect));
         let set = [&case.set[..], &[Store::CHECKS.to_owned()]].concat();
-        let scenario = Scenario::parse_with(&[system.description()], "stuck", text, &set).unwrap();
+        let scenario =
+            Scenario::parse_with(slice::from_ref(system.description()), "stuck", text, &set)
+                .unwrap();
         run_on(&system, &scenario, &RunOptions::default()).unwrap()
     });
 }

@@ -46,6 +46,7 @@ mod overtime;
 mod scheduler;
 mod round;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::primitives::digest::Digest;
@@ -54,6 +55,7 @@ use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::role::Role;
 use elara_base::primitives::time::Instant;
 use elara_base::system::Description;
+use elara_base::system::SwarmKind;
 use elara_base::system::deployment::Deployment;
 
 use crate::world::cluster::{Region, Topology};
@@ -63,7 +65,7 @@ use crate::world::nemesis::swarm::bad_network::BadNetwork;
 use crate::world::nemesis::swarm::choice::FaultChoice;
 pub use crate::world::nemesis::swarm::choice::{SwarmObstacle, obstacle};
 pub use crate::world::nemesis::swarm::kinds::ANY_PROCESS;
-use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind};
+use crate::world::nemesis::swarm::kinds::KINDS;
 use crate::world::nemesis::swarm::round::{RoundPlan, RoundStep};
 pub(crate) use crate::world::nemesis::swarm::sampler::choose;
 use crate::world::nemesis::swarm::sampler::{FaultSampler, millis};
@@ -126,7 +128,7 @@ pub struct SwarmScope {
     /// The nodes.
     pub cluster: Topology,
     /// The system, with its assumptions.
-    pub system: &'static Description,
+    pub system: Arc<Description>,
     /// The deployment, if the nodes are real servers.
     pub servers: Option<Deployment>,
     /// The time in which random faults may begin.

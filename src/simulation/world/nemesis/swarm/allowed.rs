@@ -1,12 +1,12 @@
 //! The faults that a swarm may inject into a scenario, whatever the seed is. A *swarm* lets each
 //! seed pick its own few kinds of faults.
 
+use elara_base::system::SwarmKind;
 use elara_base::trace::FaultKind;
 
 use crate::world::nemesis::HealScope;
 use crate::world::nemesis::swarm::bad_network::BadNetwork;
 use crate::world::nemesis::swarm::choice::{FaultChoice, choices};
-use crate::world::nemesis::swarm::kinds::SwarmKind;
 use crate::world::nemesis::swarm::{DEFAULT_KINDS, SwarmScope};
 
 /// The kinds of faults that a scenario asks for, and that can happen in it. There is at least one.
@@ -87,7 +87,7 @@ impl AllowedFaults {
     /// must heal all if the system tolerates no lost node, or if the scenario lists its own kinds
     /// of faults and none of them stops nodes.
     pub(super) fn partial_heal(&self) -> HealScope {
-        let system = self.scope.system;
+        let system = &self.scope.system;
         let stops_nodes =
             self.has(SwarmKind::Crash) || self.choices.iter().any(FaultChoice::cuts_power);
 

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::{Probability, Stream};
+use elara_base::system::SwarmKind;
 
 use crate::world::fault::{ConcreteFault, LinkChange, LinkFault, Target};
 use crate::world::nemesis::swarm::SwarmScope;
 use crate::world::nemesis::swarm::choice::FaultChoice;
-use crate::world::nemesis::swarm::kinds::SwarmKind;
 
 /// Of the seeds that may have a bad network, one in this many has it.
 const BAD_ONE_IN: u64 = 4;

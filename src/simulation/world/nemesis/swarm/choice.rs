@@ -1,5 +1,6 @@
 //! The kinds of faults that can happen in one scenario, with their weights and their traits.
 
+use elara_base::system::SwarmKind;
 use elara_base::system::{Assumption, Description, HostProfile};
 use elara_base::trace::FaultKind;
 
@@ -7,7 +8,7 @@ use crate::world::assumptions::exclusion_reason;
 use crate::world::fault::{
     ConcreteFault, Intervention, MachineFault, ProcessEffect, ScheduledFault, Target,
 };
-use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind, VictimCount};
+use crate::world::nemesis::swarm::kinds::{KINDS, VictimCount};
 use crate::world::nemesis::swarm::sampler::{FaultSampler, instantaneous, millis};
 use crate::world::nemesis::swarm::{DEFAULT_KINDS, IN_FLIGHT, MAELSTROM_KINDS, SwarmScope};
 
@@ -38,24 +39,24 @@ pub struct FaultChoice {
 ///
 /// This is the only filter of random faults, for sweeps and property tests alike.
 pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
-    let Description { relies_on, survives, host, .. } = *scope.system;
+    let Description { relies_on, survives, host, .. } = &*scope.system;
     let has_defaults = named.contains(&DEFAULT_KINDS);
-    let allowed = [named, if has_defaults { survives } else { &[] }].concat();
     // For each allowed name of `IN_FLIGHT`, whether its partitions keep the messages in flight.
-    let in_flight = IN_FLIGHT.iter().filter(|(name, _)| allowed.contains(name));
+    let in_flight = IN_FLIGHT.iter().filter(|(name, _)| named.contains(name));
     let in_flight: Vec<bool> = in_flight.map(|(_, keeps)| *keeps).collect();
 
     let mut choices = Vec::new();
     for (mut choice, example) in FaultChoice::all(scope) {
-        // A user's cluster lists all faults that it survives, so only its fault points are implied.
-        // Any other system that lists none survives all common kinds.
-        let is_default = if scope.system.is_built_by_user() {
+        // A user's cluster lists all faults that it survives, except for its fault points. Any
+        // other system that lists none survives all common kinds.
+        let is_implied = if scope.system.is_built_by_user() {
             choice.kind == SwarmKind::Point
         } else {
-            survives.is_empty() && choice.is_common_on(host)
+            survives.is_empty() && choice.is_common_on(*host)
         };
-        let is_implied = has_defaults && is_default;
-        let is_listed = is_implied || allowed.iter().any(|name| choice.matches_name(name));
+        let is_default = is_implied || survives.contains(&choice.kind);
+        let is_named = named.iter().any(|name| choice.matches_name(name));
+        let is_listed = is_named || (has_defaults && is_default);
         if !is_listed && choice.stated().is_none() {
             // The names in `IN_FLIGHT` allow partitions of every shape. Any other kind that is not
             // listed is left out.

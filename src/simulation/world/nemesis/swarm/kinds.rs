@@ -10,6 +10,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
+use elara_base::system::SwarmKind;
 use elara_base::trace::DamageKind;
 
 use crate::world::fault::{
@@ -35,57 +36,6 @@ const LONG_CLOCK_STEP_NANOS: i64 = 4_000_000_000;
 
 /// One partition in this many comes and goes, if it lasts long enough for that.
 const FLAPPING_ONE_IN: u64 = 4;
-
-/// A row of [`KINDS`], or a fault that a system or a scenario brings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SwarmKind {
-    Sides,
-    Isolate,
-    OneWay,
-    RandomSides,
-    Bridge,
-    RingMajority,
-    Pairs,
-    Regions,
-    Clog,
-    SlowLink,
-    Link,
-    DropMessage,
-    ResetConnections,
-    Crash,
-    PowerFailureOfOne,
-    PowerFailureOfMajority,
-    PowerFailureOfAll,
-    Wipe,
-    Stop,
-    Upgrade,
-    Restore,
-    Damage,
-    Pause,
-    Freeze,
-    KillProcess,
-    PauseProcess,
-    PauseThread,
-    SlowCpu,
-    Reconfigure,
-    SyncFailure,
-    ReadError,
-    WriteError,
-    Full,
-    Slower,
-    Stalled,
-    BitRot,
-    MisdirectedWrite,
-    LatentSectors,
-    ClockStep,
-    ClockDrift,
-    ClockBound,
-    Point,
-    /// A stated fault with this index: `administer`, `execute`, or another.
-    Administer(usize),
-    Execute(usize),
-    Stated(usize),
-}
 
 /// The number of victims that a kind of fault takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

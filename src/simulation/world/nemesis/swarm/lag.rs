@@ -13,13 +13,13 @@ use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::time::Instant;
+use elara_base::system::SwarmKind;
 
 use crate::world::fault::{
     ConcreteFault, LinkChange, LinkFault, Partition, PartitionMode, PartitionShape, ScheduledFault,
     Target,
 };
 use crate::world::nemesis::swarm::choice::FaultChoice;
-use crate::world::nemesis::swarm::kinds::SwarmKind;
 use crate::world::nemesis::swarm::sampler::FaultSampler;
 
 /// Builds a fault that delays all messages from the first target to the second: [`clog`] for

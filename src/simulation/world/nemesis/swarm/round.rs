@@ -13,11 +13,12 @@ use std::time::Duration;
 use elara_base::node::disk::DiskAction;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::role::Role;
+use elara_base::system::SwarmKind;
 use elara_base::system::deployment::TCP_DATA;
 
 use crate::world::fault::{EventFilter, Trigger};
 use crate::world::nemesis::swarm::choice::FaultChoice;
-use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
+use crate::world::nemesis::swarm::kinds::VictimCount;
 use crate::world::nemesis::swarm::sampler::choose;
 use crate::world::nemesis::swarm::{Pace, SwarmScope};
 

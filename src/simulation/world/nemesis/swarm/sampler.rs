@@ -92,7 +92,7 @@ impl<'a> FaultSampler<'a> {
         Probability::per_million(1_000_000 >> self.below(7))
     }
 
-    pub const fn host(&self) -> HostProfile {
+    pub fn host(&self) -> HostProfile {
         self.scope.system.host
     }
 

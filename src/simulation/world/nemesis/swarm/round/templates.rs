@@ -3,9 +3,11 @@
 //!
 //! `of_kind` plans one fault of a given kind. `SwarmKind::Sides` is a partition into two sides.
 
+use elara_base::system::SwarmKind;
+
 use crate::world::fault::Trigger;
 use crate::world::nemesis::swarm::choice::FaultChoice;
-use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
+use crate::world::nemesis::swarm::kinds::VictimCount;
 use crate::world::nemesis::swarm::round::{
     RESTART_BOOST, RoundGenerator, RoundPlan, RoundStep, StepLength, StepPosition, StepStart,
     UPON_REPLY, Victims, pick, weight_if,
