@@ -318,12 +318,9 @@ pub mod scenario {
         system: &dyn crate::system::System,
         json: &str,
     ) -> Result<Scenario, ScenarioError> {
-        Scenario::parse_with(
-            std::slice::from_ref(system.description()),
-            "scenario",
-            json.as_bytes(),
-            &[],
-        )
+        let systems = std::slice::from_ref(system.description());
+        let file = elara_scenario::ScenarioFile::parse(systems, "scenario", json.as_bytes(), &[])?;
+        Ok(file.scenario)
     }
 }
 
@@ -382,7 +379,7 @@ pub mod run {
 /// let failed = sweep(raft, &scenario, &options)?.first_failure.expect("a stale read");
 ///
 /// let failure = failure_scenario(&scenario, &failed).expect("the run has failed");
-/// let shrunk = shrink(raft, &failure, &ShrinkOptions::default())?;
+/// let shrunk = shrink(raft, failure, &ShrinkOptions::default())?;
 /// println!("{}", shrunk.explanation().join("\n"));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
@@ -395,6 +392,7 @@ pub mod explore {
     pub use elara_explore::summary::SweepReport;
     pub use elara_explore::sweep::{SweepOptions, sweep};
     pub use elara_run::pool::Pool;
+    pub use elara_scenario::{Annotations, ScenarioFile};
     pub use elara_simulation::world::fault::FaultClass;
 }
 

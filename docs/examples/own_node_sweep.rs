@@ -46,11 +46,11 @@ fn main() {
     println!("after {} runs: {run}", found.runs);
 
     let failure = failure_scenario(&scenario, &run).expect("a failing run");
-    let shrunk = shrink(&system, &failure, &ShrinkOptions::default()).expect("it fails");
+    let shrunk = shrink(&system, failure, &ShrinkOptions::default()).expect("it fails");
     println!("{} runs later: {:?} instead of {:?}", shrunk.runs, shrunk.after, shrunk.before);
     assert!(shrunk.after.faults <= 1, "one loss of power shows it");
 
-    let text = shrunk.scenario.to_json();
+    let text = shrunk.record.to_json();
     let kept = parse(&system, &text).expect("a scenario");
     let replayed = run_on(&system, &kept, &RunOptions::default()).expect("it can be run");
     assert_eq!(replayed.digest, shrunk.report.digest, "the same run again");

@@ -20,7 +20,7 @@ use elara_run::pool::Pool;
 use elara_run::systems::System;
 use elara_scenario::book::PATTERNS;
 use elara_scenario::expectations::PairedRun;
-use elara_scenario::{KnownName, Scenario, did_you_mean};
+use elara_scenario::{KnownName, Scenario, ScenarioFile, did_you_mean};
 
 use crate::arguments::sweep::parse_jobs;
 use crate::arguments::{Format, OUTPUT, Verbosity};
@@ -68,7 +68,7 @@ struct Job<'a> {
     /// The name that the user gave.
     name: String,
     system: &'a dyn System,
-    scenario: Scenario,
+    file: ScenarioFile,
     /// Set if the scenario has no paired runs. Each pattern of the system is then switched off in
     /// turn, to find the needed ones.
     is_search: bool,
@@ -101,7 +101,7 @@ fn run_jobs(
     program: &Program<'_>,
 ) -> Result<AblationReport, Failure> {
     let seeds = arguments.seeds.get();
-    let runs = jobs.iter().map(|job| seeds + job.scenario.ablations.len() as u64).sum();
+    let runs = jobs.iter().map(|job| seeds + job.file.annotations.ablations.len() as u64).sum();
     let bar = RefCell::new(SweepBar::new("ablate", None));
 
     let mut rows = Vec::new();
@@ -114,7 +114,7 @@ fn run_jobs(
             // Violations are expected here, so the bar counts no run as failed.
             ended: &|| bar.borrow_mut().record_run(runs, RunOutcome::Passed),
         };
-        let mut job_rows = run_pairs(job.system, &job.scenario, &options)
+        let mut job_rows = run_pairs(job.system, &job.file, &options)
             .map_err(|error| Failure::cannot_run(&job.name, &error))?;
 
         if job.is_search {
@@ -162,22 +162,22 @@ fn select_jobs<'a>(
         jobs = shipped_jobs(&names, set, program)?;
     }
 
-    for file in files {
-        let (mut scenario, system) = program.load_scenario(file, set)?;
-        let is_search = scenario.ablations.is_empty();
+    for name in files {
+        let (mut file, system) = program.load_scenario(name, set)?;
+        let is_search = file.annotations.ablations.is_empty();
         if is_search {
-            scenario.ablations = paired_runs(system, &scenario);
+            file.annotations.ablations = paired_runs(system, &file.scenario);
             // The baseline runs must have every pattern on.
-            scenario.without.clear();
+            file.scenario.without.clear();
         }
-        if scenario.ablations.is_empty() {
-            let name = scenario.system.name();
+        if file.annotations.ablations.is_empty() {
+            let name = file.scenario.system.name();
             return Err(Failure::Other(format!("{name} has no pattern that can be switched off")));
         }
-        jobs.push(Job { name: file.clone(), system, scenario, is_search });
+        jobs.push(Job { name: name.clone(), system, file, is_search });
     }
 
-    jobs.retain(|job| !job.scenario.ablations.is_empty());
+    jobs.retain(|job| !job.file.annotations.ablations.is_empty());
     Ok(jobs)
 }
 
@@ -214,8 +214,8 @@ fn shipped_jobs<'a>(
 
     let mut unmatched = names.to_vec();
     let mut jobs = Vec::new();
-    for (shipped, mut scenario) in scenarios {
-        let system = scenario.system.name();
+    for (shipped, mut file) in scenarios {
+        let system = file.scenario.system.name();
         let mut is_wanted = |pair: &PairedRun| {
             let matches = |name: &&String| {
                 **name == shipped || name.as_str() == system || pair.off.contains(name)
@@ -223,16 +223,16 @@ fn shipped_jobs<'a>(
             unmatched.retain(|name| !matches(name));
             names.is_empty() || names.iter().any(matches)
         };
-        scenario.ablations.retain(&mut is_wanted);
+        file.annotations.ablations.retain(&mut is_wanted);
         // Loading the scenario again with `--set` restores all its paired runs, so filter again.
-        if !set.is_empty() && !scenario.ablations.is_empty() {
-            (scenario, _) = program.load_scenario(&shipped, set)?;
-            scenario.ablations.retain(is_wanted);
+        if !set.is_empty() && !file.annotations.ablations.is_empty() {
+            (file, _) = program.load_scenario(&shipped, set)?;
+            file.annotations.ablations.retain(is_wanted);
         }
 
         // Look up the scenario's system. Shipped commands need no confirmation.
-        let system = program.admit(&shipped, &scenario, CommandSource::Trusted)?;
-        jobs.push(Job { name: shipped, system, scenario, is_search: false });
+        let system = program.admit(&shipped, &file.scenario, CommandSource::Trusted)?;
+        jobs.push(Job { name: shipped, system, file, is_search: false });
     }
 
     match unmatched.first() {

@@ -13,7 +13,7 @@ use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_run::run_until;
 use elara_run::systems::System;
-use elara_scenario::Scenario;
+use elara_scenario::ScenarioFile;
 
 use crate::arguments::{OUTPUT, ScenarioChanges, TextOrJson, parse_seed};
 use crate::browser::BrowserArguments;
@@ -126,7 +126,7 @@ pub fn page_data(
 
 /// The scenario of a variant, and the report of its run.
 struct FinishedRun {
-    scenario: Scenario,
+    file: ScenarioFile,
     report: RunReport,
 }
 
@@ -149,7 +149,8 @@ impl RunPair {
             run_variant(first, first_scenario, first_system, program)?,
             run_variant(second, second_scenario, second_system, program)?,
         ];
-        let explanations = side_by_side(runs.each_ref().map(|run| (&run.scenario, &run.report)));
+        let explanations =
+            side_by_side(runs.each_ref().map(|run| (&run.file.scenario, &run.report)));
         Ok(Self { variants, runs, explanations })
     }
 
@@ -177,7 +178,7 @@ impl RunPair {
             ..scene_of(runs[side], Some(&self.explanations[side]))
         });
 
-        let texts = self.runs.each_ref().map(|run| run.scenario.to_json());
+        let texts = self.runs.each_ref().map(|run| run.file.to_json());
         let page =
             |side: usize| RunPage { run: runs[side], scene: &scenes[side], scenario: &texts[side] };
         use_page(&ComparePage { compare, runs: [page(0), page(1)] })
@@ -194,7 +195,7 @@ fn select_variants(
 ) -> Result<[Variant; 2], Failure> {
     let CompareArguments { first, second, seeds, changes, .. } = arguments;
     let ScenarioChanges { without, set } = changes;
-    let scenario = program.parse_and_warn(first, &text, set)?;
+    let scenario = program.parse_and_warn(first, &text, set)?.scenario;
     let mut one = Variant {
         label: String::new(),
         name: first.clone(),
@@ -255,17 +256,17 @@ fn select_variants(
 fn load_variant<'a>(
     variant: &Variant,
     program: &Program<'a>,
-) -> Result<(Scenario, &'a dyn System), Failure> {
+) -> Result<(ScenarioFile, &'a dyn System), Failure> {
     let Variant { name, text, set, .. } = variant;
-    let scenario = program.parse_quietly(name, text, set)?;
-    let system = program.admit(name, &scenario, CommandSource::File { text, set })?;
-    Ok((scenario, system))
+    let file = program.parse_quietly(name, text, set)?;
+    let system = program.admit(name, &file.scenario, CommandSource::File { text, set })?;
+    Ok((file, system))
 }
 
 /// Makes one of the two runs to compare, and records its events and the command that repeats it.
 fn run_variant(
     variant: &Variant,
-    scenario: Scenario,
+    file: ScenarioFile,
     system: &dyn System,
     program: &Program<'_>,
 ) -> Result<FinishedRun, Failure> {
@@ -274,10 +275,11 @@ fn run_variant(
         seed: *seed,
         without: without.clone(),
         keep_trace: true,
-        ..RunOptions::default().explained()
+        ..RunOptions::of_file(&file).explained()
     };
+    let scenario = &file.scenario;
     let result = progress::with_bar(&scenario.name, scenario.duration, &options.progress, || {
-        run_until(system, &scenario, &options, &interrupt::is_interrupted)
+        run_until(system, scenario, &options, &interrupt::is_interrupted)
     });
     let report = result.map_err(|error| Failure::cannot_run(name, &error))?;
 
@@ -290,5 +292,5 @@ fn run_variant(
 
     let seed = seed.unwrap_or(scenario.seed);
     let replay = format!("{} --seed {seed}", program.run_command(name, without, set));
-    Ok(FinishedRun { scenario, report: RunReport { replay, ..report } })
+    Ok(FinishedRun { file, report: RunReport { replay, ..report } })
 }

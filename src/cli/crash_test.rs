@@ -14,6 +14,7 @@ use elara_explore::diagnosis::crash_points::{ScenarioCrashReport, crash_test_sce
 use elara_report::crash_test::{self as report, CrashAdvice};
 use elara_report::{Exit, json, junit};
 use elara_run::report::RunVerdict;
+use elara_scenario::ScenarioFile;
 use elara_scenario::duration_text;
 
 use crate::arguments::Format;
@@ -100,7 +101,7 @@ fn test_scenario(
     program: &Program<'_>,
 ) -> Result<(CrashReport, CrashAdvice), Failure> {
     let CrashScenarioArguments { until, without, set, .. } = &arguments.of_scenario;
-    let (mut scenario, system) = program.load_scenario(name, set)?;
+    let (ScenarioFile { mut scenario, .. }, system) = program.load_scenario(name, set)?;
     scenario.seed = arguments.seed.unwrap_or(scenario.seed);
     scenario.without = scenario.patterns_off_with(without);
     let options = CrashOptions {
@@ -125,7 +126,7 @@ fn test_scenario(
 
     let mut next = None;
     for (group, (file, mut record)) in report.groups.iter_mut().zip(records) {
-        if let Some(failure) = &mut record.failure {
+        if let Some(failure) = &mut record.annotations.failure {
             failure.command = program.command_for("crash-test", &subject, without, set);
         }
         // A write error is only a notice, so that the result of a long test is not lost.

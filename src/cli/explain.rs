@@ -5,7 +5,7 @@ use elara_base::system::Ablation;
 use elara_report::Exit;
 use elara_report::text::{ColorMode, TextColor, wrapped};
 use elara_scenario::book::PATTERNS;
-use elara_scenario::{Scenario, did_you_mean};
+use elara_scenario::{ScenarioFile, did_you_mean};
 use serde_json::{Value, json};
 
 use crate::Failure;
@@ -37,7 +37,11 @@ fn render_json(entries: &[ListEntry], program: &Program<'_>) -> String {
 
 /// An entry of `elara list --format json`. A system includes the patterns that it can switch off,
 /// so that a UI can offer a switch for each. A pattern includes the texts of its lesson.
-fn entry_json(entry: &ListEntry, program: &Program<'_>, scenarios: &[(String, Scenario)]) -> Value {
+fn entry_json(
+    entry: &ListEntry,
+    program: &Program<'_>,
+    scenarios: &[(String, ScenarioFile)],
+) -> Value {
     let mut record =
         json!({ "kind": entry.kind.singular(), "name": entry.name, "about": entry.about });
     if !entry.synonyms.is_empty() {
@@ -164,7 +168,7 @@ fn require_entries<'a>(
 fn render_entry(
     entry: &ListEntry,
     program: &Program<'_>,
-    scenarios: &[(String, Scenario)],
+    scenarios: &[(String, ScenarioFile)],
 ) -> String {
     let terminal = &program.terminal;
     let width = terminal.width;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use elara_base::command_line::quoted;
 use elara_report::Exit;
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 use serde_json::Value;
 
 use crate::ablate::paired_runs;
@@ -82,13 +82,13 @@ fn new_scenario(name: &Path, program: &Program<'_>) -> Result<Exit, Failure> {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let systems = program.descriptions();
     let text = with_schema(&scenario_text(&name, program)?);
-    let scenario = Scenario::parse_with(&systems, &file, text.as_bytes(), &[])?;
+    let content = ScenarioFile::parse(&systems, &file, text.as_bytes(), &[])?;
     files::write_atomically(&path, &text)?;
     files::write_atomically(&path.with_file_name(SCHEMA_FILE), &program.schema())?;
 
     let run = program.run_command(&file, &[], &[]);
     let mut next = vec![run.clone(), format!("{run} --seed 7")];
-    if let Some(pair) = scenario.ablations.first() {
+    if let Some(pair) = content.annotations.ablations.first() {
         next.push(program.run_command(&file, &pair.off, &[]));
     }
     next.push(format!("{} sweep {} --seeds 1000", program.name, quoted(&file)));
@@ -117,8 +117,7 @@ fn with_schema(scenario: &str) -> String {
 /// The commented template if the program has its system, or else the default scenario of the
 /// program's first cluster.
 fn scenario_text(name: &str, program: &Program<'_>) -> Result<String, Failure> {
-    if Scenario::parse_with(&program.descriptions(), "", SCENARIO_TEMPLATE.as_bytes(), &[]).is_ok()
-    {
+    if ScenarioFile::parse(&program.descriptions(), "", SCENARIO_TEMPLATE.as_bytes(), &[]).is_ok() {
         return Ok(SCENARIO_TEMPLATE.replacen("\"NAME\"", &Value::from(name).to_string(), 1));
     }
 
@@ -126,9 +125,9 @@ fn scenario_text(name: &str, program: &Program<'_>) -> Result<String, Failure> {
         let problem = "this program has no system for which a scenario could be written";
         return Err(Failure::Other(format!("{problem}; use `--server` or `--node`")));
     };
-    let mut scenario = Scenario { name: name.to_owned(), ..default? };
-    scenario.ablations = paired_runs(system, &scenario);
-    Ok(scenario.to_json())
+    let mut file = ScenarioFile::from(Scenario { name: name.to_owned(), ..default? });
+    file.annotations.ablations = paired_runs(system, &file.scenario);
+    Ok(file.to_json())
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@
 use elara_base::command_line::quoted;
 use elara_explore::failure::file_name;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_scenario::Scenario;
 
 use crate::program::Program;
 
@@ -25,7 +24,6 @@ pub enum ScenarioSource<'a> {
 /// `replay` command.
 pub fn command(
     origin: ScenarioSource<'_>,
-    scenario: &Scenario,
     run: &RunReport,
     program: &Program<'_>,
 ) -> Option<String> {
@@ -36,7 +34,7 @@ pub fn command(
         }
         (RunVerdict::Ok, _) => None,
         (RunVerdict::Unknown, _) => Some(format!("{} --report run.html", run.replay)),
-        (RunVerdict::Violation, _) if is_shrunk(scenario, run) => {
+        (RunVerdict::Violation, _) if is_shrunk(run) => {
             Some(format!("{} --report run.html", run.replay))
         }
         (RunVerdict::Violation, ScenarioSource::Scenario { name, without, set }) => {
@@ -53,6 +51,7 @@ pub fn command(
 }
 
 /// Whether the run is one that `shrink` has recorded.
-fn is_shrunk(scenario: &Scenario, run: &RunReport) -> bool {
-    scenario.failure.as_ref().is_some_and(|record| record.shrunk && record.digest == run.digest)
+fn is_shrunk(run: &RunReport) -> bool {
+    let record = run.overview.annotations.failure.as_ref();
+    record.is_some_and(|record| record.shrunk && record.digest == run.digest)
 }

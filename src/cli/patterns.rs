@@ -12,7 +12,7 @@ use elara_report::markdown::plain;
 use elara_report::scene::Scene;
 use elara_report::shrink::explanation_text;
 use elara_run::systems::System;
-use elara_scenario::Scenario;
+use elara_scenario::ScenarioFile;
 
 use crate::program::{Program, descriptions, with_program_name};
 
@@ -29,7 +29,7 @@ const EXPLANATION_WIDTH: usize = 78;
 pub(super) fn terminal_text(
     pattern: &Pattern,
     program: &Program<'_>,
-    scenarios: &[(String, Scenario)],
+    scenarios: &[(String, ScenarioFile)],
 ) -> String {
     let (text, _) = page(pattern, program.systems, scenarios);
     plain(&with_program_name(program.name, &text))
@@ -40,7 +40,7 @@ pub(super) fn terminal_text(
 pub fn page(
     pattern: &Pattern,
     systems: &[&dyn System],
-    scenarios: &[(String, Scenario)],
+    scenarios: &[(String, ScenarioFile)],
 ) -> (String, Option<String>) {
     let header = header(pattern);
     let source = match pattern.origin {
@@ -93,13 +93,17 @@ pub(super) fn file(pattern: &Pattern) -> Option<String> {
 
 /// The explanation of a pattern: the description of the scenario that was written for it; empty if
 /// there is none.
-pub(super) fn explanation<'a>(pattern: &Pattern, scenarios: &'a [(String, Scenario)]) -> &'a str {
-    let switches_it_off =
-        |scenario: &Scenario| scenario.ablations.iter().any(|pair| pair.off == [pattern.name]);
+pub(super) fn explanation<'a>(
+    pattern: &Pattern,
+    scenarios: &'a [(String, ScenarioFile)],
+) -> &'a str {
+    let switches_it_off = |file: &ScenarioFile| {
+        file.annotations.ablations.iter().any(|pair| pair.off == [pattern.name])
+    };
     let candidates = scenarios.iter().filter(|(_, scenario)| switches_it_off(scenario));
     // `false` sorts first, so a scenario in the folder of the patterns is preferred.
     let best = candidates.min_by_key(|(name, _)| !name.starts_with(PATTERN_SCENARIOS));
-    best.map_or("", |(_, scenario)| &scenario.about)
+    best.map_or("", |(_, file)| &file.scenario.about)
 }
 
 fn title_case(name: &str) -> String {
@@ -117,7 +121,11 @@ fn header(pattern: &Pattern) -> String {
 }
 
 /// The file of a pattern, the systems that have it, and the scenarios that need it.
-fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scenario)]) -> String {
+fn facts(
+    pattern: &Pattern,
+    systems: &[&dyn System],
+    scenarios: &[(String, ScenarioFile)],
+) -> String {
     let mut facts = Vec::new();
     if let Some(file) = file(pattern) {
         facts.push(format!("- File: [`{file}`](../../{file})"));
@@ -138,8 +146,8 @@ fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scena
         facts.push(format!("- Systems: {}", systems.join(", ")));
     }
 
-    let switches_it_off = |scenario: &Scenario| {
-        scenario.ablations.iter().any(|pair| pair.off.iter().any(|off| off == pattern.name))
+    let switches_it_off = |file: &ScenarioFile| {
+        file.annotations.ablations.iter().any(|pair| pair.off.iter().any(|off| off == pattern.name))
     };
     let scenarios: Vec<String> = scenarios
         .iter()
@@ -157,7 +165,7 @@ fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scena
 fn ablation_paragraphs(
     pattern: &Pattern,
     systems: &[&dyn System],
-    scenarios: &[(String, Scenario)],
+    scenarios: &[(String, ScenarioFile)],
 ) -> (Vec<String>, Option<String>) {
     let mut paragraphs = Vec::new();
     for system in descriptions(systems) {
@@ -169,10 +177,12 @@ fn ablation_paragraphs(
 
     let name = format!("{WITHOUT}/{}", pattern.name);
     let record = scenarios.iter().find(|(known, _)| *known == name).map(|(_, record)| record);
-    let Some(record @ Scenario { failure: Some(failure), .. }) = record else {
+    let failure = record.and_then(|record| record.annotations.failure.as_ref());
+    let Some((record, failure)) = record.zip(failure) else {
         return (paragraphs, None);
     };
-    let system = systems.iter().find(|system| system.description().name == record.system.name());
+    let system =
+        systems.iter().find(|system| system.description().name == record.scenario.system.name());
     let Some(Ok(run)) = system.map(|system| explain(*system, record, &failure.id.checker)) else {
         return (paragraphs, None);
     };

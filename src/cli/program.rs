@@ -22,7 +22,7 @@ use elara_run::systems::System;
 use elara_run::warnings::{Warning, warnings};
 use elara_scenario::book::PATTERNS;
 use elara_scenario::schema::schema;
-use elara_scenario::{KnownName, Scenario};
+use elara_scenario::{KnownName, Scenario, ScenarioFile};
 use elara_workloads::Workload;
 
 use crate::arguments::Arguments;
@@ -81,7 +81,7 @@ impl<'a> Program<'a> {
         &self,
         name: &str,
         set: &[String],
-    ) -> Result<(Scenario, &'a dyn System), Failure> {
+    ) -> Result<(ScenarioFile, &'a dyn System), Failure> {
         let text = files::read_scenario(name, &self.shipped)?;
         self.parse_scenario(name, &text, set, &mut SortedSet::new())
     }
@@ -94,10 +94,10 @@ impl<'a> Program<'a> {
         text: &[u8],
         set: &[String],
         printed: &mut SortedSet<String>,
-    ) -> Result<(Scenario, &'a dyn System), Failure> {
-        let scenario = self.parse_and_warn_once(name, text, set, printed)?;
-        let system = self.admit(name, &scenario, CommandSource::File { text, set })?;
-        Ok((scenario, system))
+    ) -> Result<(ScenarioFile, &'a dyn System), Failure> {
+        let file = self.parse_and_warn_once(name, text, set, printed)?;
+        let system = self.admit(name, &file.scenario, CommandSource::File { text, set })?;
+        Ok((file, system))
     }
 
     /// Like [`parse_scenario`](Self::parse_scenario), for a text that was built from the command
@@ -107,10 +107,10 @@ impl<'a> Program<'a> {
         name: &str,
         text: &[u8],
         set: &[String],
-    ) -> Result<(Scenario, &'a dyn System), Failure> {
-        let scenario = self.parse_and_warn(name, text, set)?;
-        let system = self.admit(name, &scenario, CommandSource::Trusted)?;
-        Ok((scenario, system))
+    ) -> Result<(ScenarioFile, &'a dyn System), Failure> {
+        let file = self.parse_and_warn(name, text, set)?;
+        let system = self.admit(name, &file.scenario, CommandSource::Trusted)?;
+        Ok((file, system))
     }
 
     /// Parses a scenario without printing warnings. Every command applies `--set` through this
@@ -120,10 +120,10 @@ impl<'a> Program<'a> {
         name: &str,
         text: &[u8],
         set: &[String],
-    ) -> Result<Scenario, Failure> {
-        let mut scenario = Scenario::parse_with(&self.descriptions(), name, text, set)?;
-        scenario.mark_as_fixed(set);
-        Ok(scenario)
+    ) -> Result<ScenarioFile, Failure> {
+        let mut file = ScenarioFile::parse(&self.descriptions(), name, text, set)?;
+        file.scenario.mark_as_fixed(set);
+        Ok(file)
     }
 
     /// Parses a scenario, and prints the warnings about it.
@@ -132,7 +132,7 @@ impl<'a> Program<'a> {
         name: &str,
         text: &[u8],
         set: &[String],
-    ) -> Result<Scenario, Failure> {
+    ) -> Result<ScenarioFile, Failure> {
         self.parse_and_warn_once(name, text, set, &mut SortedSet::new())
     }
 
@@ -144,17 +144,17 @@ impl<'a> Program<'a> {
         text: &[u8],
         set: &[String],
         printed: &mut SortedSet<String>,
-    ) -> Result<Scenario, Failure> {
-        let scenario = self.parse_quietly(name, text, set)?;
+    ) -> Result<ScenarioFile, Failure> {
+        let file = self.parse_quietly(name, text, set)?;
 
-        for Warning { paths, message } in warnings(&scenario) {
+        for Warning { paths, message } in warnings(&file) {
             // Attach the place in the file, or the `--set` option, that the warning is about.
-            let warning = Scenario::locate(name, text, set, &paths, &message)?;
+            let warning = ScenarioFile::locate(name, text, set, &paths, &message)?;
             if printed.insert(warning.to_string()) {
                 self.terminal.warn(&warning);
             }
         }
-        Ok(scenario)
+        Ok(file)
     }
 
     /// The system that runs a scenario, if the user trusts the scenario's commands. It may ask the
@@ -205,8 +205,8 @@ impl<'a> Program<'a> {
 
     /// Writes a scenario to a file. Those of its shell commands that this process may run are saved
     /// as accepted, so that a replay in this working directory does not ask about them.
-    pub fn write_scenario(&self, path: &Path, scenario: &Scenario) -> Result<(), Failure> {
-        self.write_scenario_text(path, scenario, &scenario.to_json())
+    pub fn write_scenario(&self, path: &Path, file: &ScenarioFile) -> Result<(), Failure> {
+        self.write_scenario_text(path, &file.scenario, &file.to_json())
     }
 
     /// As [`write_scenario`](Self::write_scenario), if `json` is its text already.

@@ -132,8 +132,8 @@ pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
         entries.extend(functions.map(|name| ListEntry::new(EntryKind::Functions, name, &about)));
     }
 
-    for (name, scenario) in program.shipped.scenarios() {
-        entries.push(scenario_entry(&name, &scenario, program));
+    for (name, file) in program.shipped.scenarios() {
+        entries.push(scenario_entry(&name, &file.scenario, program));
     }
     for (name, about, synonyms) in GLOSSARY {
         entries.push(ListEntry::new(EntryKind::Words, name, about).synonyms(synonyms));

@@ -20,7 +20,7 @@ use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
 use elara_run::{expand, run_explained, run_until};
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::world::fault::ConcreteFault;
 
 use crate::arguments::program::LogArguments;
@@ -52,6 +52,14 @@ struct Job<'a> {
 }
 
 impl Job<'_> {
+    /// The file that it runs.
+    fn file(&self) -> ScenarioFile {
+        ScenarioFile {
+            scenario: self.scenario.clone(),
+            annotations: self.options.annotations.clone(),
+        }
+    }
+
     /// Whether the user's code runs inside this process.
     fn runs_user_code(&self) -> bool {
         !self.system.description().host.has_processes && !self.system.description().is_built_in()
@@ -145,9 +153,11 @@ fn write_drawn(
     // The recorded failure is only valid for the unchanged scenario.
     let is_unchanged =
         seed == original.seed && without == original.without && arguments.changes.set.is_empty();
-    let failure = if is_unchanged { original.failure.clone() } else { None };
-    let scenario = Scenario { seed, without, failure, ..expand(original, run) };
-    program.write_scenario(path, &scenario)
+    let mut file = run.file_of(Scenario { seed, without, ..expand(original, run) });
+    if !is_unchanged {
+        file.annotations.failure = None;
+    }
+    program.write_scenario(path, &file)
 }
 
 /// The jobs that run a program on each node: one for each seed.
@@ -159,17 +169,16 @@ fn program_jobs<'a>(
     let ScenarioChanges { without, set } = changes;
     let test = options.test(bin_arguments).map_err(Failure::Other)?;
     let text = test.scenario(&program.workloads()).map_err(Failure::Other)?.to_string();
-    let (scenario, system) =
-        program.parse_trusted_scenario(&test.workload, text.as_bytes(), set)?;
+    let (file, system) = program.parse_trusted_scenario(&test.workload, text.as_bytes(), set)?;
 
     let command = program.command_for("run", &options.command_line(&test), without, set);
-    let first_seed = arguments.seed.unwrap_or(scenario.seed);
+    let first_seed = arguments.seed.unwrap_or(file.scenario.seed);
 
     let job = |index| {
         let seed = Some(first_seed.wrapping_add(index));
         let origin = ScenarioSource::Program;
         let mut job =
-            new_job(&test.workload, origin, scenario.clone(), system, &command, seed, arguments);
+            new_job(&test.workload, origin, file.clone(), system, &command, seed, arguments);
         // A program that is tried for the first time may not be deterministic, so it runs twice.
         job.check_determinism |= arguments.seed.is_none() && index == 0;
         job.options.keep_trace |= options.log.is_enabled();
@@ -185,17 +194,17 @@ fn scenario_job<'a>(
 ) -> Result<Job<'a>, Failure> {
     let RunArguments { changes, seed, .. } = arguments;
     let ScenarioChanges { without, set } = changes;
-    let (scenario, system) = program.load_scenario(name, set)?;
+    let (file, system) = program.load_scenario(name, set)?;
     let command = program.run_command(name, without, set);
     let origin = ScenarioSource::Scenario { name, without, set };
-    Ok(new_job(name, origin, scenario, system, &command, *seed, arguments))
+    Ok(new_job(name, origin, file, system, &command, *seed, arguments))
 }
 
 /// The job for a scenario. `command` runs it without its seed.
 fn new_job<'a>(
     name: &str,
     origin: ScenarioSource<'a>,
-    scenario: Scenario,
+    ScenarioFile { scenario, annotations }: ScenarioFile,
     system: &'a dyn System,
     command: &str,
     seed: Option<u64>,
@@ -203,7 +212,7 @@ fn new_job<'a>(
 ) -> Job<'a> {
     let command = format!("{command} --seed {}", seed.unwrap_or(scenario.seed));
     let without = arguments.changes.without.clone();
-    let options = RunOptions { seed, without, ..run_options(&arguments.output) };
+    let options = RunOptions { seed, without, annotations, ..run_options(&arguments.output) };
     Job {
         name: name.to_owned(),
         system,
@@ -276,7 +285,7 @@ fn report_run(
 
     if output.format == Format::Text {
         let style = program.terminal.style(output.verbosity.detail());
-        let next = next::command(job.origin, &job.scenario, &report, program);
+        let next = next::command(job.origin, &report, program);
         let text =
             elara_report::text::render(&report, explanation.as_ref(), next.as_deref(), style);
         Terminal::print(&text)?;
@@ -432,7 +441,7 @@ pub type SceneOf = fn(&RunReport, Option<&Explanation>) -> Scene;
 /// builds the animation. The overrides in `set` are applied already, and only appear in commands.
 pub fn page_data(
     name: &str,
-    scenario: Scenario,
+    ScenarioFile { scenario, annotations }: ScenarioFile,
     system: &dyn System,
     set: &[String],
     scene_of: SceneOf,
@@ -443,7 +452,7 @@ pub fn page_data(
         command: format!("{} --seed {}", program.run_command(name, &[], set), scenario.seed),
         system,
         scenario,
-        options: RunOptions { keep_trace: true, ..RunOptions::default().explained() },
+        options: RunOptions { keep_trace: true, annotations, ..RunOptions::default().explained() },
         origin: ScenarioSource::Scenario { name, without: &[], set },
         check_determinism: false,
         is_replay: false,
@@ -452,6 +461,6 @@ pub fn page_data(
     let mut run = RunReport { replay: job.command.clone(), ..run_job(&job, &job.options)? };
     let explanation = build_explanation(&job, &mut run, program);
     let scene = scene_of(&run, explanation.as_ref());
-    let scenario = &job.scenario.to_json_with_defaults();
+    let scenario = &job.file().to_json_with_defaults();
     Ok(page::data(&RunPage { run: &run, scene: &scene, scenario }))
 }

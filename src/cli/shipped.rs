@@ -5,7 +5,7 @@ use std::sync::Arc;
 use elara_base::system::Description;
 use elara_run::systems::System;
 use elara_scenario::book::PATTERNS;
-use elara_scenario::{Scenario, ScenarioError};
+use elara_scenario::{Scenario, ScenarioError, ScenarioFile};
 
 use crate::program::known_name;
 
@@ -46,7 +46,7 @@ impl<'a> Shipped<'a> {
     }
 
     /// The built-in scenarios whose systems this program has, with their names.
-    pub fn scenarios(&self) -> Vec<(String, Scenario)> {
+    pub fn scenarios(&self) -> Vec<(String, ScenarioFile)> {
         self.texts
             .iter()
             .filter_map(|&(name, text)| Some((name.to_owned(), self.parse(name, text)?)))
@@ -55,7 +55,7 @@ impl<'a> Shipped<'a> {
 
     /// Parses a built-in scenario; `None` if this program lacks its system. Tests check that all of
     /// them are valid, so no other error is hidden.
-    fn parse(&self, name: &str, text: &str) -> Option<Scenario> {
-        Scenario::parse_with(&self.systems, name, text.as_bytes(), &[]).ok()
+    fn parse(&self, name: &str, text: &str) -> Option<ScenarioFile> {
+        ScenarioFile::parse(&self.systems, name, text.as_bytes(), &[]).ok()
     }
 }

@@ -22,7 +22,7 @@ use elara_report::text::Detail;
 use elara_run::pool::Pool;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::arguments::sweep::{parse_jobs, parse_time};
 use crate::arguments::{LIMITS, OUTPUT, ScenarioChanges, TextOrJson, parse_seed};
@@ -95,16 +95,17 @@ pub struct ShrinkArguments {
 /// Shrinks a failure, writes it to a file, and prints its explanation.
 pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let name = &arguments.file;
-    let (mut scenario, system) = program.load_scenario(name, &arguments.changes.set)?;
+    let (mut failing, system) = program.load_scenario(name, &arguments.changes.set)?;
+    let scenario = &mut failing.scenario;
     scenario.seed = arguments.seed.unwrap_or(scenario.seed);
     scenario.without = scenario.patterns_off_with(&arguments.changes.without);
     for file in [&arguments.out, &arguments.report].into_iter().flatten() {
         files::check_writable(file)?;
     }
 
-    let (shrunk, elapsed) = timed_shrink(arguments, system, &scenario, program)?;
+    let (shrunk, elapsed) = timed_shrink(arguments, system, &failing, program)?;
     let file = arguments.out.clone().unwrap_or_else(|| PathBuf::from(&shrunk.file_name));
-    program.write_scenario(&file, &shrunk.scenario)?;
+    program.write_scenario(&file, &shrunk.record)?;
 
     let path_text = file.display().to_string();
     let replay = program.replay_command(&path_text);
@@ -123,13 +124,13 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
 
 /// Writes the page of `--report` for a shrunk failure. `replay` is the command that repeats it.
 fn write_failure_page(
-    Shrunk { scenario, explanation, report, .. }: &Shrunk,
+    Shrunk { record, explanation, report, .. }: &Shrunk,
     replay: &str,
     page: &Path,
 ) -> Result<(), Failure> {
     let run = &RunReport { replay: replay.to_owned(), ..report.clone() };
     let scene = &Scene::of(run, Some(explanation));
-    let scenario = &scenario.to_json();
+    let scenario = &record.to_json();
     write_page(page, &RunPage { run, scene, scenario })
 }
 
@@ -138,13 +139,13 @@ fn write_failure_page(
 fn timed_shrink(
     arguments: &ShrinkArguments,
     system: &dyn System,
-    scenario: &Scenario,
+    failing: &ScenarioFile,
     program: &Program<'_>,
 ) -> Result<(Shrunk, Duration), Failure> {
     let name = &arguments.file;
     interrupt::catch_interrupts();
     let start = WallClock::now();
-    let bar = ShrinkBar::new(&scenario.name);
+    let bar = ShrinkBar::new(&failing.scenario.name);
     let is_out_of_time = || arguments.time.is_some_and(|time| start.elapsed() >= time);
     let saved = Mutex::new(Checkpoint::default());
 
@@ -152,7 +153,7 @@ fn timed_shrink(
         checker: arguments.checker.clone(),
         runs_max: arguments.runs,
         pool: arguments.jobs.unwrap_or_default(),
-        command: original_command(arguments, scenario, program),
+        command: original_command(arguments, failing, program),
         stop: &|| interrupt::is_interrupted() || is_out_of_time(),
         watch: &|step| {
             bar.show(step);
@@ -161,7 +162,7 @@ fn timed_shrink(
         },
     };
 
-    let result = shrink_failure(system, scenario, &options);
+    let result = shrink_failure(system, failing.clone(), &options);
     bar.clear();
     let shrunk = result.map_err(|error| {
         let message = format!("cannot shrink {name}: {error}");
@@ -203,7 +204,8 @@ impl Checkpoint {
             file to go on."
                 .into();
         // An error is ignored here. If it persists, the write of the final result reports it.
-        let is_written = program.write_scenario(file, &Scenario { about, ..best.clone() }).is_ok();
+        let is_written =
+            program.write_scenario(file, &Scenario { about, ..best.clone() }.into()).is_ok();
         self.scenario = is_written.then(|| best.clone());
         self.next_write = Some(WallClock::now() + start.elapsed() * Self::PAUSE_FACTOR);
     }
@@ -212,12 +214,13 @@ impl Checkpoint {
 /// The command that found the failure.
 fn original_command(
     arguments: &ShrinkArguments,
-    scenario: &Scenario,
+    failing: &ScenarioFile,
     program: &Program<'_>,
 ) -> String {
     let ShrinkArguments { file, changes, .. } = arguments;
     let ScenarioChanges { without, set } = changes;
-    match &scenario.failure {
+    let ScenarioFile { scenario, annotations } = failing;
+    match &annotations.failure {
         Some(failure) => failure.command.clone(),
         None => format!("{} --seed {}", program.run_command(file, without, set), scenario.seed),
     }

@@ -35,7 +35,7 @@ use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunRecording, RunReport};
 use elara_run::run_on;
 use elara_run::systems::System;
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::arguments::Format;
 use crate::arguments::sweep::{MetricsOutput, SweepArguments, SweepOutput};
@@ -153,8 +153,8 @@ fn trace_examples(
     let mut traced = Vec::new();
     for cause in report.causes.clone() {
         let seed = cause.example.seed;
-        let (scenario, mut run, explanation) = if let Some(shrunk) = report.shrunk.remove(&seed) {
-            (shrunk.scenario, shrunk.report, Some(shrunk.explanation))
+        let (file, mut run, explanation) = if let Some(shrunk) = report.shrunk.remove(&seed) {
+            (shrunk.record, shrunk.report, Some(shrunk.explanation))
         } else {
             let mut repeater = Repeater::new(job.system, &job.scenario);
             if !traced.is_empty() {
@@ -166,7 +166,7 @@ fn trace_examples(
             } else {
                 Explanation::of_first(&job.scenario, &run)
             };
-            (job.scenario.clone(), run, explanation)
+            (run.file_of(job.scenario.clone()), run, explanation)
         };
         cause.replay().clone_into(&mut run.replay);
 
@@ -174,7 +174,7 @@ fn trace_examples(
         // Keep only the scene, which the page needs. The traces of many causes may not fit in
         // memory.
         let run = RunReport { recording: RunRecording::default(), ..run };
-        traced.push(TracedFailure { scenario_json: scenario.to_json(), run, scene });
+        traced.push(TracedFailure { scenario_json: file.to_json(), run, scene });
     }
     traced
 }
@@ -209,7 +209,7 @@ fn new_job<'a>(
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
     let set = [&arguments.changes.set, setting].concat();
-    let (scenario, system) = program
+    let (ScenarioFile { scenario, annotations }, system) = program
         .parse_scenario(name, text, &set, printed_warnings)
         .map_err(|failure| add_setting_to_error(failure, setting))?;
 
@@ -229,6 +229,7 @@ fn new_job<'a>(
         shard: arguments.shard.map(ShardChoice::shard).transpose()?,
         pool: arguments.jobs.unwrap_or_default(),
         without: arguments.changes.without.clone(),
+        annotations,
         failures_max: arguments.max_failures,
         remembered: seed_file.as_ref().map_or(Ok(BTreeSet::new()), SeedFile::seeds)?,
         command: program.command_for("replay", &quoted(name), &arguments.changes.without, &set),
@@ -302,6 +303,7 @@ fn check_setup(job: &Job<'_>) -> Result<(), Failure> {
     let one_event = RunOptions {
         seed: Some(options.seeds.from),
         without: options.without.clone(),
+        annotations: options.annotations.clone(),
         events_max: Some(1),
         ..RunOptions::default()
     };
@@ -403,9 +405,9 @@ fn search_seeds<'a>(
             let text = format!("in {}, {}", job.label, announcement(ended.run));
             bar.suspend(|| program.terminal.notice(&text));
         }
-        if let Some(FailureRecord { scenario, json }) = ended.record {
+        if let Some(FailureRecord { file, json }) = ended.record {
             let path = job.folder.join(file_name(ended.run));
-            match program.write_scenario_text(&path, scenario, json) {
+            match program.write_scenario_text(&path, &file.scenario, json) {
                 Ok(()) => failure.file = Some(path.display().to_string()),
                 Err(error) => drop(write_errors.insert(error.to_string())),
             }
@@ -475,7 +477,7 @@ fn save_shrunk(
         let Some(shrunk) = report.shrunk.get(&seed) else { continue };
         let path = job.folder.join(file_name(&report.examples[&seed]));
         files::create_folder(&job.folder)?;
-        program.write_scenario(&path, &shrunk.scenario)?;
+        program.write_scenario(&path, &shrunk.record)?;
         cause.shrunk = Some(program.replay_command(&path.to_string_lossy()));
     }
     Ok(())

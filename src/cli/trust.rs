@@ -15,7 +15,7 @@ use std::{env, iter};
 
 use elara_run::programs::own_inputs;
 use elara_scenario::systems::ShellCommand;
-use elara_scenario::{ErrorLocation, Scenario};
+use elara_scenario::{ErrorLocation, Scenario, ScenarioFile};
 
 use crate::Failure;
 use crate::terminal::{Terminal, is_ci, printable};
@@ -46,7 +46,7 @@ impl CommandSource<'_> {
         // A command is the user's own if its option was set by `--set`. Only the location matters,
         // so the file name and the message for `locate` are empty.
         let path = format!("system.options.{}", command.option);
-        let found = Scenario::locate("", text, set, &[path], "");
+        let found = ScenarioFile::locate("", text, set, &[path], "");
         found.is_ok_and(|found| matches!(found.location, ErrorLocation::Override(_)))
     }
 }

@@ -85,7 +85,7 @@ impl Explanation {
     /// unless `found` is the exit of a program, or its own report of a bug.
     #[must_use]
     pub fn of(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
-        let record = scenario.failure.as_ref();
+        let record = run.overview.annotations.failure.as_ref();
         let is_reduced = record.is_some_and(|record| record.shrunk && record.digest == run.digest);
         let faults = if is_reduced { FaultList::Reduced } else { FaultList::Original };
         Self::explain(scenario, run, found, faults)
@@ -177,7 +177,8 @@ impl Explanation {
     /// one.
     #[must_use]
     pub fn of_first(scenario: &Scenario, run: &RunReport) -> Option<Self> {
-        let recorded = scenario.failure.as_ref().and_then(|failure| run.violation_of(&failure.id));
+        let record = run.overview.annotations.failure.as_ref();
+        let recorded = record.and_then(|failure| run.violation_of(&failure.id));
         let found = recorded.or_else(|| run.conclusive_violations().next())?;
         Some(Self::of(scenario, run, found))
     }

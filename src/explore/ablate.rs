@@ -18,8 +18,8 @@ use elara_run::pool::Pool;
 use elara_run::report::{RunReport, ViolationReport};
 use elara_run::systems::System;
 use elara_run::{RunError, run_until};
-use elara_scenario::Scenario;
-use elara_scenario::expectations::{Expectation, PairedRun};
+use elara_scenario::expectations::PairedRun;
+use elara_scenario::{Annotations, Scenario, ScenarioFile};
 use serde::Serialize;
 
 use crate::failure_text::rerun_with_trace;
@@ -145,12 +145,12 @@ pub struct RunWithoutPattern {
 /// As [`run_on`](elara_run::run_on).
 pub fn ablate(
     system: &dyn System,
-    scenario: &Scenario,
+    file: &ScenarioFile,
     options: &AblateOptions<'_>,
 ) -> Result<Vec<AblationRow>, RunError> {
-    let scenario = &Scenario { expect: Expectation::Ok, ..scenario.clone() };
+    let scenario = &file.scenario;
     let mut rows = Vec::new();
-    for pair in &scenario.ablations {
+    for pair in &file.annotations.ablations {
         rows.push(run_without_patterns(system, scenario, pair, options)?);
     }
 
@@ -225,6 +225,8 @@ fn run_without_patterns(
         let run_options = RunOptions {
             seed: Some(index + 1),
             without: pair.off.clone(),
+            // The run checks that the pair names only checkers that exist.
+            annotations: Annotations { ablations: vec![pair.clone()], ..Annotations::default() },
             ..RunOptions::default()
         };
         match run_until(system, scenario, &run_options, options.stop) {

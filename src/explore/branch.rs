@@ -23,8 +23,8 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Absence, Endpoint, Event, Fact, Stop};
 use elara_checkers::registry::checks_performance;
 use elara_run::report::RunReport;
-use elara_scenario::Scenario;
 use elara_scenario::expectations::{Checks, Expectation};
+use elara_scenario::{Annotations, Scenario, ScenarioFile};
 use elara_simulation::client::script::{ScriptedOperation, script_from_trace};
 use elara_simulation::client::workload::ClientGroup;
 use elara_simulation::outcome::FaultSpan;
@@ -84,23 +84,24 @@ pub enum Action {
 /// The scenario of a branch, while it is edited.
 struct Branch<'a> {
     scenario: Scenario,
+    annotations: Annotations,
     run: &'a RunReport,
     /// The time of the action. All earlier events are the past.
     at: Instant,
 }
 
-/// Returns a scenario whose run has the events of `run` before `at`, and takes the action at `at`.
-/// `run` is a run of `scenario` with its trace; it may have other patterns turned off. A fault or
+/// Returns a file whose run has the events of `run` before `at`, and takes the action at `at`.
+/// `run` is a run of `file` with its trace; it may have other patterns turned off. A fault or
 /// a request in the recovery phase is taken at the beginning of that phase instead.
 ///
 /// # Errors
 /// A sentence, if the action is impossible at that time: a node that is down cannot crash.
 pub fn branch(
-    scenario: &Scenario,
+    file: &ScenarioFile,
     run: &RunReport,
     at: Instant,
     action: &Action,
-) -> Result<Scenario, String> {
+) -> Result<ScenarioFile, String> {
     assert!(!run.recording.trace.is_empty(), "the run has its trace");
     if at.as_nanos() > run.virtual_ns + 1 {
         return Err("the run has ended by then".into());
@@ -110,20 +111,24 @@ pub fn branch(
     }
 
     // List the run's random faults and settings explicitly, so that they can be edited.
-    let scenario = elara_run::expand(scenario, run);
+    let scenario = elara_run::expand(&file.scenario, run);
+    // The lesson keeps its captions only if they were written for this run.
+    let lesson = run.overview.annotations.lesson.clone();
+    let annotations = Annotations { lesson, ..file.annotations.clone() };
+
     // The first moment after the recovery phase has healed the faults.
     let healed = scenario.fault_window().to + Duration::from_nanos(1);
     if let Action::Drop { from, to, number } = action
         && healed < at
     {
         // The fate of a message holds in any phase, so nothing else changes.
-        let mut branch = Branch { scenario, run, at };
+        let mut branch = Branch { scenario, annotations, run, at };
         branch.drop_message([from, to], *number)?;
         branch.record_action_time();
-        return Ok(branch.scenario);
+        return Ok(ScenarioFile { scenario: branch.scenario, annotations: branch.annotations });
     }
 
-    let mut branch = Branch { scenario, run, at: at.min(healed) };
+    let mut branch = Branch { scenario, annotations, run, at: at.min(healed) };
     // The spans of the run refer to faults by index, so an action ends them before any is removed.
     let faults = match action {
         // The node went down during the recovery phase. The action moves to the start of that
@@ -135,10 +140,10 @@ pub fn branch(
     };
     branch.keep_past();
 
-    let mut scenario = branch.scenario;
+    let Branch { mut scenario, annotations, .. } = branch;
     scenario.faults.extend(faults);
     scenario.validate().map_err(|error| error.problem)?;
-    Ok(scenario)
+    Ok(ScenarioFile { scenario, annotations })
 }
 
 impl<'a> Branch<'a> {
@@ -375,12 +380,12 @@ impl Branch<'_> {
     /// Records the time of the action. The scenario no longer has the run that it expects or
     /// records, so it forgets both.
     fn record_action_time(&mut self) {
-        if self.scenario.failure.take().is_some() {
+        if self.annotations.failure.take().is_some() {
             self.scenario.about.clear();
         }
-        self.scenario.expect = Expectation::Ok;
-        self.scenario.branches.retain(|earlier| *earlier < self.at);
-        self.scenario.branches.push(self.at);
+        self.annotations.expect = Expectation::Ok;
+        self.annotations.branches.retain(|earlier| *earlier < self.at);
+        self.annotations.branches.push(self.at);
     }
 
     /// Removes the faults that have not begun by the time of the action, and the listed fates (such

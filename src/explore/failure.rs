@@ -8,8 +8,8 @@ use elara_explanation::faults::why_no_effect;
 use elara_run::expand;
 use elara_run::inputs::record_inputs;
 use elara_run::report::{EarlyStop, RunReport, StopCause, ViolationReport};
-use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, FailureId, RecordedFailure};
+use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::outcome::{FaultOrigin, FaultSpan};
 use elara_simulation::world::fault::{ConcreteFault, FaultClass};
 use serde::{Deserialize, Serialize};
@@ -85,7 +85,7 @@ impl Failure {
 
         let violations = violations_by_harm(run);
         let Some((worst, first_broken)) = violations.first().zip(first_broken(run)) else {
-            let Expectation::Violation(checker) = &run.overview.expect else {
+            let Expectation::Violation(checker) = &run.overview.annotations.expect else {
                 unreachable!("a run with an unexpected verdict has a violation, or misses one");
             };
             let cause = format!("no violation of {checker}");
@@ -158,13 +158,13 @@ pub(crate) fn fault_classes(run: &RunReport) -> BTreeSet<FaultClass> {
     classes.chain(has_steps.then_some(FaultClass::Network)).collect()
 }
 
-/// The scenario that replays this failing run of `scenario`, with its seed, drawn faults, ablations
+/// The file that replays this failing run of `scenario`, with its seed, drawn faults, ablations
 /// and failure. `None` if the run is not a failure.
 ///
 /// # Panics
 /// If the run is not one of this scenario, so that its faults cannot be drawn.
 #[must_use]
-pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario> {
+pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<ScenarioFile> {
     let failure = Failure::of(run)?;
     let mut explicit = expand(scenario, run);
     if run.was_stopped_by(StopCause::Interrupted) {
@@ -172,14 +172,14 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
         explicit.limits.events = Some(run.events.max(1));
     }
 
+    explicit.seed = run.seed;
+    explicit.without.clone_from(&run.without);
+    explicit.skips_impossible_steps = explicit.steps.is_some();
+    explicit.inputs = record_inputs(run);
+
+    let mut record = run.file_of(explicit);
     // Paired runs do not matter for the replay.
-    let explicit = Scenario {
-        seed: run.seed,
-        without: run.without.clone(),
-        ablations: Vec::new(),
-        skips_impossible_steps: explicit.steps.is_some(),
-        ..explicit
-    };
+    record.annotations.ablations.clear();
 
     let id = match worst_violation(run) {
         Some(worst) => worst.failure_id(),
@@ -192,16 +192,17 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
         digest: failure.digest,
         elara: run.elara.clone(),
         command: failure.replay,
-        settings: Some(explicit.settings_digest()),
+        settings: Some(record.settings_digest()),
         variations: None,
         // Without random faults, the record is its own origin.
-        origin: if scenario.nemesis.is_none() && scenario.failure.is_none() {
+        origin: if scenario.nemesis.is_none() && record.annotations.failure.is_none() {
             None
         } else {
-            scenario.origin_settings()
+            run.file_of(scenario.clone()).origin_settings()
         },
     };
-    Some(Scenario { failure: Some(failure), inputs: record_inputs(run), ..explicit })
+    record.annotations.failure = Some(failure);
+    Some(record)
 }
 
 /// The maximal length of a file name, in bytes. File systems allow 255, and the temporary file has
@@ -289,7 +290,7 @@ mod tests {
     #[test]
     fn a_missing_violation_is_a_failure_and_an_unknown_verdict_is_not() {
         let mut run = RunReport { verdict: RunVerdict::Ok, ..RunReport::default() };
-        run.overview.expect = Expectation::Violation("durability".into());
+        run.overview.annotations.expect = Expectation::Violation("durability".into());
 
         let failure = Failure::of(&run).expect("a failure");
         assert_eq!(failure.checker, "durability");

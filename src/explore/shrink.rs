@@ -68,8 +68,8 @@ use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, StopCause, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
 use elara_run::{expand, minimize, run_valid};
-use elara_scenario::Scenario;
-use elara_scenario::expectations::{Checks, Expectation, FailureId, RecordedFailure};
+use elara_scenario::expectations::{Checks, FailureId, RecordedFailure};
+use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::outcome::FaultOrigin;
 use elara_simulation::world::fault::ConcreteFault;
 pub use error::ShrinkError;
@@ -189,7 +189,7 @@ pub struct ShrinkProgress<'a> {
 pub struct Shrunk {
     /// The record: an explicit scenario with the failure, and with the explanation's summary as
     /// `about`.
-    pub scenario: Scenario,
+    pub record: ScenarioFile,
     /// Its run.
     pub report: RunReport,
     /// The explanation of the run.
@@ -252,17 +252,17 @@ impl Shrunk {
     }
 }
 
-/// Shrinks a failing run of this scenario, with its seed and its ablations.
+/// Shrinks the failing run of a scenario or of a recorded failure, with its seed and its ablations.
 ///
 /// # Errors
 /// If the scenario cannot be run; if the run does not fail; if the nodes are not deterministic; if
 /// this machine fails in any run; or if it is stopped before the failure is reproduced.
 pub fn shrink(
     system: &dyn System,
-    scenario: &Scenario,
+    failing: impl Into<ScenarioFile>,
     options: &ShrinkOptions<'_>,
 ) -> Result<Shrunk, ShrinkError> {
-    SmallestFailure::find(system, scenario, options, Effort::Whole)?.record(system, options)
+    SmallestFailure::find(system, &failing.into(), options, Effort::Whole)?.record(system, options)
 }
 
 /// The smallest failing run that shrinking has found, before it is recorded and explained.
@@ -287,16 +287,17 @@ impl SmallestFailure {
     /// search also ends after a fixed amount of work.
     pub fn find(
         system: &dyn System,
-        scenario: &Scenario,
+        file: &ScenarioFile,
         options: &ShrinkOptions<'_>,
         effort: Effort,
     ) -> Result<Self, ShrinkError> {
+        let ScenarioFile { scenario, annotations } = file;
         let (original, mut run) = original_run(system, scenario, options)?;
         let violated = violated_checkers(&run);
 
         // Shrink for the requested checker, or else for that of a shrunk record if it still fails,
         // or else for the first one whose violation repeats.
-        let shrunk_record = scenario.failure.as_ref().filter(|failure| failure.shrunk);
+        let shrunk_record = annotations.failure.as_ref().filter(|failure| failure.shrunk);
         let recorded =
             shrunk_record.map(|failure| &failure.id.checker).filter(|name| violated.contains(name));
         let requested = options.checker.as_ref().or(recorded).cloned();
@@ -328,7 +329,7 @@ impl SmallestFailure {
                 failure,
                 before: Size::of(&original, &run),
                 original,
-                origin: scenario.origin_settings(),
+                origin: file.origin_settings(),
                 violated,
                 runs,
                 complete,
@@ -376,29 +377,31 @@ impl SmallestFailure {
         }
 
         self.best.restore_checkers(system, &self.original, &self.failure)?;
-        let mut scenario = self.best.scenario;
+        let mut record = ScenarioFile::from(self.best.scenario);
 
         let traced = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
-        let (Repetition::Same(report) | Repetition::CutShort(report)) =
-            Repeater::new(system, &scenario).repeat(&mut self.best.report, &traced)?
+        let (Repetition::Same(mut report) | Repetition::CutShort(mut report)) =
+            Repeater::new(system, &record.scenario).repeat(&mut self.best.report, &traced)?
         else {
             return Err(ShrinkError::NotDeterministic(Box::new(self.best.report)));
         };
 
-        scenario.failure = Some(RecordedFailure {
+        record.annotations.failure = Some(RecordedFailure {
             id: self.failure,
             digest: report.digest.clone(),
             elara: report.elara.clone(),
             command: options.command.clone(),
             shrunk: self.complete,
-            settings: Some(scenario.settings_digest()),
+            settings: Some(record.settings_digest()),
             variations,
             origin: self.origin,
         });
+        report.overview.annotations = record.annotations.clone();
 
-        let ExplainedRun { report, mut explanation } = explain_run(&scenario, report, &checker)?;
+        let scenario = &mut record.scenario;
+        let ExplainedRun { report, mut explanation } = explain_run(scenario, report, &checker)?;
         let finding =
-            add_diagnosis(system, &scenario, &report, &mut explanation, self.effort, options.stop)?;
+            add_diagnosis(system, scenario, &report, &mut explanation, self.effort, options.stop)?;
         // Shrinking has tried tokio's own order of tasks, and did not keep it.
         if self.complete && scenario.host().has_tasks && !scenario.cpu.fifo_tasks {
             explanation.experiments.push(NEEDS_TASK_ORDER.to_owned());
@@ -410,13 +413,13 @@ impl SmallestFailure {
         Ok(Shrunk {
             seed: self.original.seed,
             also: self.violated.into_iter().filter(|name| *name != checker).collect(),
-            harsher: harsher::settings(&self.original, &scenario),
+            harsher: harsher::settings(&self.original, scenario),
             before: self.before,
-            after: Size::of(&scenario, &report),
+            after: Size::of(scenario, &report),
             runs: self.runs,
             complete: self.complete,
             file_name: self.file_name,
-            scenario,
+            record,
             report,
             explanation,
             finding,
@@ -434,16 +437,14 @@ fn original_run(
 ) -> Result<(Scenario, RunReport), ShrinkError> {
     scenario.validate().map_err(|error| ShrinkError::Run(error.into()))?;
 
-    // Keep these two settings, so that the seed gives the same run as before.
-    let Scenario { calm, skips_impossible_steps, .. } = *scenario;
-    let single_run = Scenario { calm, skips_impossible_steps, ..for_single_run(scenario) };
+    let single_run = Scenario { coverage: Vec::new(), ..scenario.clone() };
     let with_history = RunOptions { keep_history: true, ..RunOptions::default() };
     let mut run = run_valid(system, &single_run, &with_history, options.stop)?;
     if run.was_stopped_by(StopCause::Interrupted) {
         return Err(ShrinkError::Stopped);
     }
 
-    let mut explicit = for_single_run(&expand(&single_run, &run));
+    let mut explicit = for_edits(&expand(&single_run, &run));
     // The scenario's `known` list stays, so that a new failure cannot shrink to a known one. But if
     // the run has only known failures, clear the list, so that they can be shrunk too.
     if !std::mem::take(&mut run.known).is_empty() {
@@ -493,16 +494,13 @@ pub(crate) fn remove_performance_goals(scenario: &mut Scenario) {
     }
 }
 
-/// Removes the parts of a scenario that only sweeps, paired runs and lessons need.
-pub(crate) fn for_single_run(scenario: &Scenario) -> Scenario {
+/// Prepares a scenario whose random choices are made for runs with small changes. Those need not
+/// reach its coverage points, and skip the steps that a change has made impossible.
+pub(crate) fn for_edits(scenario: &Scenario) -> Scenario {
     Scenario {
         // The random faults are drawn already.
         calm: Duration::ZERO,
         coverage: Vec::new(),
-        expect: Expectation::Ok,
-        ablations: Vec::new(),
-        failure: None,
-        lesson: None,
         skips_impossible_steps: scenario.steps.is_some(),
         ..scenario.clone()
     }

@@ -30,7 +30,7 @@ use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{ProcessorUsage, RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
 use elara_run::{RunError, run_until};
-use elara_scenario::Scenario;
+use elara_scenario::{Annotations, Scenario, ScenarioFile};
 use elara_simulation::world::nemesis::Nemesis;
 
 use crate::causes::{Samples, Shown};
@@ -60,6 +60,8 @@ pub struct SweepOptions {
     pub pool: Pool,
     /// Patterns to switch off, in addition to those of the scenario.
     pub without: Vec<String>,
+    /// The annotations of the scenario's file, such as the verdict that it expects.
+    pub annotations: Annotations,
     /// The sweep ends after this many new failing seeds; `None`: no limit.
     pub failures_max: Option<NonZeroU64>,
     /// Seeds to run first, in the range or not.
@@ -122,9 +124,9 @@ pub struct EndedRun<'a> {
 /// results would fall behind, and go on long after a time limit.
 #[derive(Clone)]
 pub struct FailureRecord {
-    /// The scenario.
-    pub scenario: Scenario,
-    /// The text of its file.
+    /// The content of its file.
+    pub file: ScenarioFile,
+    /// Its text.
     pub json: String,
 }
 
@@ -285,10 +287,12 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
         ((*checker).to_owned(), runs)
     });
 
+    let file =
+        ScenarioFile { scenario: scenario.clone(), annotations: options.annotations.clone() };
     SweepReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),
         scenario: scenario.name.clone(),
-        scenario_digest: format!("{:016x}", Digest::of(&scenario.to_json())),
+        scenario_digest: format!("{:016x}", Digest::of(&file.to_json())),
         system: scenario.subject().to_owned(),
         without: scenario.patterns_off_with(&options.without),
         searches_off: elara_run::searches_off(scenario),
@@ -353,6 +357,7 @@ fn run_queued(
     let run_options = RunOptions {
         seed: Some(seed),
         without: options.without.clone(),
+        annotations: options.annotations.clone(),
         stops_at_wrong_answer: options.failing_runs == FailingRuns::StoppedEarly,
         measures_usage: true,
         ..RunOptions::default()
@@ -373,7 +378,7 @@ fn run_queued(
 
         let is_recorded = options.failing_runs == FailingRuns::Recorded;
         let record = if is_recorded { failure_scenario(scenario, &run) } else { None };
-        let record = record.map(|scenario| FailureRecord { json: scenario.to_json(), scenario });
+        let record = record.map(|file| FailureRecord { json: file.to_json(), file });
         Ok(FinishedRun { queued, run, was_compared, record, usage })
     };
 

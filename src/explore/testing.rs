@@ -30,8 +30,7 @@ use elara_run::report::{RunReport, RunVerdict};
 use elara_run::systems::{System, shipped};
 use elara_run::{run_explained, run_on, searches_off};
 use elara_scenario::book::descriptions;
-use elara_scenario::expectations::Expectation;
-use elara_scenario::{Scenario, seed};
+use elara_scenario::{Annotations, Scenario, ScenarioFile, seed};
 
 use crate::failure_text::announcement;
 use crate::seeds::{SEEDS_MAX, Seeds};
@@ -60,7 +59,7 @@ pub const FOLDER: &str = "target/elara";
 #[must_use]
 #[track_caller]
 pub fn load(file: &str) -> Scenario {
-    read(&descriptions(), file)
+    read(&descriptions(), file).scenario
 }
 
 /// Loads a scenario file of your own system.
@@ -70,13 +69,18 @@ pub fn load(file: &str) -> Scenario {
 #[must_use]
 #[track_caller]
 pub fn load_for(system: &dyn System, file: &str) -> Scenario {
+    read_for(system, file).scenario
+}
+
+#[track_caller]
+fn read_for(system: &dyn System, file: &str) -> ScenarioFile {
     read(slice::from_ref(system.description()), file)
 }
 
 #[track_caller]
-fn read(systems: &[Arc<Description>], file: &str) -> Scenario {
+fn read(systems: &[Arc<Description>], file: &str) -> ScenarioFile {
     let bytes = fs::read(file).unwrap_or_else(|error| panic!("cannot read {file}: {error}"));
-    Scenario::parse_with(systems, file, &bytes, &[]).unwrap_or_else(|error| panic!("{error}"))
+    ScenarioFile::parse(systems, file, &bytes, &[]).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// As [`expect_ok_on`], for a scenario file of a system that comes with elara.
@@ -134,7 +138,6 @@ fn expect_ok_until(
 
     let (from, to) = seeds.into_inner();
     assert!(from <= to, "the range of seeds is empty, so the test would run nothing");
-    let scenario = &expecting_ok(scenario);
     print_searches_off(scenario);
     let options = SweepOptions {
         seeds: Seeds { from, to },
@@ -192,10 +195,10 @@ pub fn check_case(
     scenario: &Scenario,
     budget: ShrinkBudget,
 ) -> Result<RunReport, String> {
-    let record = recorded_scenario(system);
-    let scenario = &expecting_ok(record.as_ref().unwrap_or(scenario));
+    let record = chosen_record().map(|file| read_for(system, &file));
+    let scenario = record.as_ref().map_or(scenario, |record| &record.scenario);
     print_searches_off(scenario);
-    let options = &RunOptions::default();
+    let options = &record.as_ref().map(options_of_test).unwrap_or_default();
     let cannot_run = |error| format!("cannot run {}: {error}", scenario.name);
 
     let is_replay = chosen_seed().is_some();
@@ -236,9 +239,14 @@ fn print_notice(scenario: &str, text: &str) {
     }
 }
 
-/// In a test, each violation is a failure, whatever the file expects.
-fn expecting_ok(scenario: &Scenario) -> Scenario {
-    Scenario { expect: Expectation::Ok, ..scenario.clone() }
+/// The options with which a test runs a record. Each violation is a failure then, whatever the file
+/// expects.
+fn options_of_test(record: &ScenarioFile) -> RunOptions {
+    let failure = record.annotations.failure.clone();
+    RunOptions {
+        annotations: Annotations { failure, ..Annotations::default() },
+        ..RunOptions::default()
+    }
 }
 
 fn not_deterministic(system: &dyn System, seed: u64, difference: &str) -> String {
@@ -304,19 +312,20 @@ fn chosen_record() -> Option<String> {
 #[must_use]
 #[track_caller]
 pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
-    let scenario = load_for(system, file);
-    let recorded = scenario.failure.as_ref();
+    let record = read_for(system, file);
+    let scenario = &record.scenario;
+    let recorded = record.annotations.failure.as_ref();
     let recorded = recorded.unwrap_or_else(|| panic!("{file} is not a recorded failure"));
 
-    let replayed = run_on(system, &scenario, &RunOptions::default()).and_then(|mut run| {
-        let mismatch = Repeater::new(system, &scenario).replay_mismatch(&mut run, recorded)?;
+    let replayed = run_on(system, scenario, &RunOptions::of_file(&record)).and_then(|mut run| {
+        let mismatch = Repeater::new(system, scenario).replay_mismatch(&mut run, recorded)?;
         Ok((run, mismatch))
     });
     let (mut run, mismatch) = replayed.unwrap_or_else(|error| panic!("cannot run {file}: {error}"));
 
     if let Some(reason) = mismatch {
         let mut now = match run.verdict {
-            RunVerdict::Violation => explain_run(system, &scenario, &mut run),
+            RunVerdict::Violation => explain_run(system, scenario, &mut run),
             RunVerdict::Ok | RunVerdict::Unknown => vec![run.to_string()],
         };
         now.extend(run.difference_notice());

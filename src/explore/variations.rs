@@ -18,8 +18,8 @@ use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_run::variations::{Recurrence, VariationReport};
-use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, FailureId, FailureRate, RecordedFailure};
+use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::trials::{TrialBudget, TrialVerdict, Trials};
 use crate::variations::neighbourhood::Neighbourhood;
@@ -46,16 +46,16 @@ pub struct Variations {
 /// The failure that a scenario records, if its replay has ended without any violation.
 #[must_use]
 pub fn vanished_failure<'a>(
-    record: &'a Scenario,
+    record: &'a ScenarioFile,
     replay: &RunReport,
 ) -> Option<&'a RecordedFailure> {
     let has_passed = !replay.fails() && !replay.is_partial() && replay.difference.is_none();
-    let failure = record.failure.as_ref()?;
+    let failure = record.annotations.failure.as_ref()?;
 
     // A replay also passes if its failure has been added to `known` since it was recorded.
     let still_fails = replay.digest == failure.digest
         && Recurrence::in_run(replay, &failure.id) >= Some(Recurrence::Moved);
-    (has_passed && !still_fails && record.expect == Expectation::Ok).then_some(failure)
+    (has_passed && !still_fails && record.annotations.expect == Expectation::Ok).then_some(failure)
 }
 
 /// Tests whether a recorded failure is fixed or only hidden, by running many slightly changed
@@ -66,7 +66,7 @@ pub fn vanished_failure<'a>(
 /// If this machine cannot run the nodes.
 pub fn search(
     system: &dyn System,
-    record: &Scenario,
+    record: &ScenarioFile,
     failure: &RecordedFailure,
     replay: &RunReport,
     stop: &(dyn Fn() -> bool + Sync),
@@ -98,7 +98,7 @@ pub(crate) fn failure_rate(
     let mut events = 0;
 
     Trials::<()>::scope(system, Some(failure), budget, |trials| {
-        let neighbourhood = Neighbourhood::new(trials, scenario, &failure.checker);
+        let neighbourhood = Neighbourhood::new(trials, &scenario.into(), &failure.checker);
         let variation = |number: usize| neighbourhood.variation(number as u64);
 
         trials.each(sample_size(system) as usize, variation, &options, |_, trial| {
@@ -132,7 +132,7 @@ fn is_checked(run: &RunReport, checker: &str) -> bool {
 /// failed.
 fn run_variations(
     trials: &Trials<'_>,
-    record: &Scenario,
+    record: &ScenarioFile,
     failure: &FailureId,
     count: u64,
     ended: &mut dyn FnMut(bool),

@@ -55,6 +55,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fmt, fs, thread};
 
+use elara::explore::ScenarioFile;
 use elara::run::{RunReport, RunVerdict};
 use elara::scenario::Scenario;
 use elara::system::System;
@@ -84,7 +85,7 @@ pub fn cases() -> Cases {
 #[track_caller]
 pub fn cases_of(file: &str) -> Cases {
     match fs::read(file) {
-        Ok(text) => Cases::new(Some(ScenarioFile { path: file.to_owned(), text })),
+        Ok(text) => Cases::new(Some(ScenarioText { path: file.to_owned(), text })),
         Err(error) => panic!("cannot read {file}: {error}"),
     }
 }
@@ -100,7 +101,7 @@ pub struct Cases(Arc<SharedByCases>);
 
 #[derive(Debug)]
 struct SharedByCases {
-    file: Option<ScenarioFile>,
+    file: Option<ScenarioText>,
     tally: Mutex<CaseTally>,
     /// The scenarios that are derived already. Deriving one takes two runs of the nodes.
     scenarios: Mutex<BTreeMap<ScenarioKey, Scenario>>,
@@ -114,7 +115,7 @@ type ScenarioKey = (u64, Vec<String>);
 const SCENARIOS_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
-struct ScenarioFile {
+struct ScenarioText {
     path: String,
     text: Vec<u8>,
 }
@@ -151,7 +152,7 @@ impl SharedByCases {
 }
 
 impl Cases {
-    fn new(file: Option<ScenarioFile>) -> Self {
+    fn new(file: Option<ScenarioText>) -> Self {
         Self(Arc::new(SharedByCases { file, tally: Mutex::default(), scenarios: Mutex::default() }))
     }
 }
@@ -306,17 +307,18 @@ impl Case {
     }
 
     fn derive_scenario(&self, system: &dyn System) -> Result<Scenario, TestCaseError> {
-        let ScenarioFile { path, text } = if let Some(file) = &self.shared.file {
+        let ScenarioText { path, text } = if let Some(file) = &self.shared.file {
             file.clone()
         } else {
             let problem = "this system has no default scenario; use `cases_of(FILE)`";
             let default =
                 system.default_scenario().ok_or_else(|| TestCaseError::fail(problem))??;
-            ScenarioFile { text: default.to_json().into_bytes(), path: default.name }
+            ScenarioText { text: default.to_json().into_bytes(), path: default.name }
         };
 
         let mut scenario =
-            Scenario::parse_with(slice::from_ref(system.description()), &path, &text, &self.set)?;
+            ScenarioFile::parse(slice::from_ref(system.description()), &path, &text, &self.set)?
+                .scenario;
         scenario.mark_as_fixed(&self.set);
         Ok(scenario)
     }

@@ -168,7 +168,7 @@ impl Script<'_> {
     }
 
     const fn lesson(&self) -> Option<&Lesson> {
-        self.run.overview.lesson.as_ref()
+        self.run.overview.annotations.lesson.as_ref()
     }
 
     /// The time of the first action in the playground. A lesson says nothing about later events.

@@ -47,7 +47,7 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
     }
 
     let runs = shrunk.runs;
-    let is_random = shrunk.scenario.workload.script.is_none() && shrunk.after.operations > 0;
+    let is_random = shrunk.record.scenario.workload.script.is_none() && shrunk.after.operations > 0;
     let end = match (shrunk.complete, is_random) {
         (true, _) if shrunk.after.steps.is_some() => "no step can be left out",
         (true, false) => "no fault and no operation can be left out",
@@ -58,7 +58,9 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
         (false, _) => "stopped at the limit of runs or time; a shorter one may exist",
     };
     text += &format!("{runs} runs in {}; {end}\n", span(saved.wall_ns));
-    if let Some(rate) = shrunk.scenario.failure.as_ref().and_then(|failure| failure.variations) {
+    if let Some(rate) =
+        shrunk.record.annotations.failure.as_ref().and_then(|failure| failure.variations)
+    {
         text += &format!(
             "{} of {} variations fail too; after a fix, `replay` tries them again\n",
             rate.failed, rate.runs
@@ -91,7 +93,7 @@ pub fn explanation_text(explanation: &[String], width: usize) -> String {
 }
 
 fn header(shrunk: &Shrunk, colors: ColorMode) -> String {
-    let scenario = &shrunk.scenario;
+    let scenario = &shrunk.record.scenario;
     let mut parts = vec![scenario.subject().to_owned(), format!("seed {}", shrunk.seed)];
     if !scenario.without.is_empty() {
         parts.push(format!("without {}", scenario.without.join(", ")));
@@ -137,7 +139,7 @@ fn rows(size: &Size) -> [(&'static str, String); 6] {
 /// The report as one JSON document.
 #[must_use]
 pub fn json(shrunk: &Shrunk, saved: &SavedRecord) -> String {
-    let scenario = &shrunk.scenario;
+    let scenario = &shrunk.record.scenario;
     let document = json!({
         "elara": shrunk.report.elara,
         "scenario": scenario.name,
@@ -197,7 +199,7 @@ mod tests {
             events: 236,
         };
         Shrunk {
-            scenario: Scenario::new("coast", SystemChoice::named("raft-kv"), cluster),
+            record: Scenario::new("coast", SystemChoice::named("raft-kv"), cluster).into(),
             report: sample::split_brain(),
             explanation: Explanation {
                 violation: "c0's write of 7 to key 0 was acknowledged, and is lost".into(),

@@ -241,7 +241,7 @@ fn verdict_line(run: &RunReport, explanation: Option<&Explanation>) -> String {
         format!("{} held{operations}", count_of(run.held.len() as u64, "check"))
     };
 
-    one_line(&match (run.verdict, violation(run, explanation), &run.overview.expect) {
+    one_line(&match (run.verdict, violation(run, explanation), &run.overview.annotations.expect) {
         (RunVerdict::Violation, Some((checker, problem)), _) => {
             let from_explanation =
                 explanation.and_then(|explanation| explanation.summary().into_iter().next());
@@ -291,7 +291,7 @@ fn run_properties(run: &RunReport, explanation: Option<&Explanation>) -> Vec<Str
 
     // By default a scenario should pass, which is not worth saying here. A known failure, or the
     // expectation of a violation, is.
-    let is_worth_saying = run.as_expected || run.overview.expect != Expectation::Ok;
+    let is_worth_saying = run.as_expected || run.overview.annotations.expect != Expectation::Ok;
     if run.verdict != RunVerdict::Ok && is_worth_saying {
         parts.push(expectation(run));
     }
@@ -415,7 +415,7 @@ pub(super) fn one_line(text: &str) -> String {
 /// Compares the verdict with the one that the scenario expects, and names the patterns that were
 /// off where that matters.
 pub(super) fn expectation(run: &RunReport) -> String {
-    match (&run.overview.expect, run.as_expected) {
+    match (&run.overview.annotations.expect, run.as_expected) {
         (_, true) if run.verdict == RunVerdict::Ok && !run.without.is_empty() => {
             let off = run.without.join(" and ");
             let (is, it) = if run.without.len() == 1 { ("is", "it") } else { ("are", "them") };

@@ -15,7 +15,7 @@ use elara_checkers::{
 };
 use elara_scenario::expectations::{Checks, Expectation};
 use elara_scenario::workload::assumes_a_model;
-use elara_scenario::{Scenario, name_hint};
+use elara_scenario::{Annotations, Scenario, name_hint};
 use elara_simulation::client::step::{SCHEDULED_TIME_MAX, Steps};
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Topology;
@@ -199,7 +199,11 @@ fn built_in_check(
 }
 
 /// Rejects an unknown checker name, and two checkers with the same name.
-pub(super) fn validate_names(system: &dyn System, scenario: &Scenario) -> Result<(), RunError> {
+pub(super) fn validate_names(
+    system: &dyn System,
+    scenario: &Scenario,
+    annotations: &Annotations,
+) -> Result<(), RunError> {
     let levels = scenario.workload.kind.iter().flat_map(|kind| (kind.levels)());
     let mut names = registry::names();
     names.extend(levels.map(|level| level.property.name));
@@ -212,11 +216,11 @@ pub(super) fn validate_names(system: &dyn System, scenario: &Scenario) -> Result
     }
 
     let mut used: Vec<&String> = scenario.known.iter().map(|known| &known.checker).collect();
-    used.extend(scenario.ablations.iter().flat_map(|pair| &pair.violates));
+    used.extend(annotations.ablations.iter().flat_map(|pair| &pair.violates));
     if let Checks::Also(listed) | Checks::Only(listed) | Checks::AllBut(listed) = &scenario.checks {
         used.extend(listed);
     }
-    if let Expectation::Violation(name) = &scenario.expect {
+    if let Expectation::Violation(name) = &annotations.expect {
         used.push(name);
     }
 

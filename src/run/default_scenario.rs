@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use elara_base::system::SwarmKind;
 use elara_checkers::{CheckerOptions, Checkers};
-use elara_scenario::{Scenario, ScenarioError, duration_text};
+use elara_scenario::{Scenario, ScenarioError, ScenarioFile, duration_text};
 use elara_simulation::Simulation;
 use elara_simulation::inspection::NodeTimes;
 use serde_json::{Value, json};
@@ -128,7 +128,13 @@ fn parse(
     keys["name"] = description.name.into();
 
     let text = keys.to_string();
-    Scenario::parse_with(slice::from_ref(description), description.name, text.as_bytes(), changes)
+    let file = ScenarioFile::parse(
+        slice::from_ref(description),
+        description.name,
+        text.as_bytes(),
+        changes,
+    )?;
+    Ok(file.scenario)
 }
 
 /// The time that the nodes need to react to a failure.

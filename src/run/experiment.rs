@@ -371,8 +371,6 @@ pub fn expand(scenario: &Scenario, run: &RunReport) -> Scenario {
         expanded.steps = Some(steps.map(|played| played.step.clone()).collect());
     }
 
-    // The lesson keeps its captions only if they were written for this run.
-    expanded.lesson.clone_from(&run.overview.lesson);
     expanded.duration = played.duration.unwrap_or(expanded.duration);
     expanded
 }

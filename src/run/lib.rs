@@ -153,7 +153,7 @@ pub fn run_until(
     }
 
     scenario.validate()?;
-    checker_selection::validate_names(system, scenario)?;
+    checker_selection::validate_names(system, scenario, &options.annotations)?;
     run_valid(system, scenario, options, stop)
 }
 
@@ -388,6 +388,7 @@ fn simulate<T>(
         scenario,
         seed,
         without,
+        annotations: &options.annotations,
         stops_at_wrong_answer: options.stops_at_wrong_answer,
         checker_options,
         drawn: lines,
@@ -437,7 +438,7 @@ fn simulation_options(
     scenario: &Scenario,
     options: &RunOptions,
 ) -> SimulationOptions {
-    let is_lesson = options.keep_trace && scenario.lesson.is_some();
+    let is_lesson = options.keep_trace && options.annotations.lesson.is_some();
     // The explanation of a stepped run shows what each step has changed.
     let explains_steps = (options.keep_trace || options.keep_events) && scenario.steps.is_some();
     // The time from which the states of the nodes are kept. Most programs have none to show.
@@ -495,7 +496,8 @@ fn simulation_options(
         limits: scenario.limits,
         events_max: options.events_max,
         stop_at: options.stop_at.clone(),
-        stops_at_wrong_answer: options.stops_at_wrong_answer && scenario.expect == Expectation::Ok,
+        stops_at_wrong_answer: options.stops_at_wrong_answer
+            && options.annotations.expect == Expectation::Ok,
         watched_lines: scenario.known.iter().filter_map(|known| known.log).collect(),
         ..SimulationOptions::default()
     }

@@ -9,6 +9,7 @@ use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_checkers::Observation;
+use elara_scenario::{Annotations, ScenarioFile};
 
 use crate::report::{RunReport, ViolationReport};
 
@@ -20,6 +21,8 @@ pub struct RunOptions {
     pub seed: Option<u64>,
     /// Patterns to switch off, in addition to those of the scenario.
     pub without: Vec<String>,
+    /// The annotations of the scenario's file, such as the verdict that it expects.
+    pub annotations: Annotations,
     /// Whether the report keeps the trace. Memory grows with the length of the run.
     pub keep_trace: bool,
     /// Whether the report keeps the trace without the contents of messages and timers. That is
@@ -65,6 +68,12 @@ const SHORT_RUN_EVENTS: u64 = 20_000;
 
 #[doc(hidden)]
 impl RunOptions {
+    /// The default options for the scenario of this file.
+    #[must_use]
+    pub fn of_file(file: &ScenarioFile) -> Self {
+        Self { annotations: file.annotations.clone(), ..Self::default() }
+    }
+
     /// The options of a run that can be explained without a repetition.
     #[must_use]
     pub fn explained(self) -> Self {

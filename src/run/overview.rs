@@ -12,8 +12,8 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::FaultKind;
 use elara_checkers::registry::{self, PANIC, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
-use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
+use elara_scenario::{Annotations, Scenario};
 use elara_simulation::outcome::{FaultOrigin, FaultSpan, Outcome};
 use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, TOO_MANY_DOWN};
 
@@ -32,6 +32,7 @@ pub(super) struct RunContext<'a> {
     pub scenario: &'a Scenario,
     pub seed: u64,
     pub without: Vec<String>,
+    pub annotations: &'a Annotations,
     pub stops_at_wrong_answer: bool,
     pub checker_options: CheckerOptions,
     /// The choices of a swarm, in lines.
@@ -238,7 +239,7 @@ fn waiting_evidence<'a>(
 /// seed or the disabled patterns differ from those that they were written for.
 fn lesson(context: &RunContext<'_>) -> Option<Lesson> {
     let scenario = context.scenario;
-    let mut lesson = scenario.lesson.clone()?;
+    let mut lesson = context.annotations.lesson.clone()?;
     if context.seed != scenario.seed || context.without != scenario.without {
         lesson.drop_captions();
     }
@@ -252,12 +253,13 @@ fn lesson(context: &RunContext<'_>) -> Option<Lesson> {
 }
 
 /// The period of each action that was taken in the playground: from its time to that of the next.
-fn branch_periods(scenario: &Scenario, outcome: &Outcome) -> Vec<Range<Instant>> {
+fn branch_periods(context: &RunContext<'_>, outcome: &Outcome) -> Vec<Range<Instant>> {
+    let branches = &context.annotations.branches;
     // The last period ends with the faults, unless an action comes after their end.
-    let faults_end = scenario.fault_window().to;
-    let has_later_action = scenario.branches.iter().any(|at| *at >= faults_end);
+    let faults_end = context.scenario.fault_window().to;
+    let has_later_action = branches.iter().any(|at| *at >= faults_end);
     let end = if has_later_action { outcome.end } else { outcome.end.min(faults_end) };
-    let actions = || scenario.branches.iter().copied().filter(|at| *at < end);
+    let actions = || branches.iter().copied().filter(|at| *at < end);
 
     actions().zip(actions().skip(1).chain([end])).map(|(at, to)| at..to).collect()
 }
@@ -284,15 +286,14 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     levels.retain(|level| !scenario.checks.removes(&level.property));
 
     Overview {
-        lesson: lesson(context),
-        branches: branch_periods(scenario, outcome),
+        annotations: Annotations { lesson: lesson(context), ..context.annotations.clone() },
+        branches: branch_periods(context, outcome),
         about: scenario.about.clone(),
         answer_within: scenario.service_level.map(|level| level.within),
         disk_capacity: scenario.disk.capacity,
         views: disabled_patterns.flat_map(|pattern| pattern.views).copied().collect(),
         stops_at_wrong_answer: context.stops_at_wrong_answer,
         stop_at: outcome.stop_at.clone(),
-        expect: scenario.expect.clone(),
         cluster: scenario.cluster.clone(),
         system: Some(scenario.system.description.clone()),
         has_declared_coverage_points: !outcome.declared_coverage_points.is_empty(),

@@ -165,9 +165,8 @@ impl<'a> Repeater<'a> {
         if let Some(changes) = changed_inputs(replay) {
             return Some(changes);
         }
-        if let Some(digest) = &recorded.settings
-            && *digest != self.scenario.settings_digest()
-        {
+        let file = replay.file_of(self.scenario.clone());
+        if recorded.settings.as_ref().is_some_and(|digest| *digest != file.settings_digest()) {
             return Some("the file has been edited, or a default has changed".to_owned());
         }
 
@@ -181,6 +180,7 @@ impl<'a> Repeater<'a> {
         let options = RunOptions {
             seed: Some(run.seed),
             without: run.without.clone(),
+            annotations: run.overview.annotations.clone(),
             stops_at_wrong_answer: run.overview.stops_at_wrong_answer,
             // A run that was interrupted must end at the same event again.
             events_max: if run.is_partial() { Some(run.events) } else { options.events_max },

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::book::StateView;
-use elara_base::book::lesson::Lesson;
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::node::Symptoms;
 use elara_base::primitives::ids::{ClientId, LogIndex, NodeId};
@@ -22,7 +21,8 @@ use elara_base::trace::{Endpoint, Event, Health};
 use elara_base::words::Words;
 use elara_checkers::metrics::Metrics;
 use elara_checkers::{CheckerOptions, FigureValue, Property, Severity, Violation};
-use elara_scenario::expectations::{Expectation, FailureId};
+use elara_scenario::expectations::FailureId;
+use elara_scenario::{Annotations, Scenario, ScenarioFile};
 use elara_simulation::outcome::{
     BoundRole, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, NodeSnapshot, OperationCounts,
     PlayedSchedule, RunPhase, TimelineStep,
@@ -170,6 +170,12 @@ impl RunReport {
             ViolationStatus::Known(_) => !self.known.is_empty(),
             ViolationStatus::Excused(_) => false,
         })
+    }
+
+    /// The file of a scenario of this run: that scenario, with the annotations that the run had.
+    #[must_use]
+    pub fn file_of(&self, scenario: Scenario) -> ScenarioFile {
+        ScenarioFile { scenario, annotations: self.overview.annotations.clone() }
     }
 
     /// Its conclusive violation with this identity, if it has one.
@@ -494,8 +500,9 @@ impl RunRecording {
 pub struct Overview {
     /// The scenario's description.
     pub about: String,
-    /// The verdict that the scenario expects.
-    pub expect: Expectation,
+    /// The annotations of the scenario's file. Its lesson has captions only if they were written
+    /// for this run.
+    pub annotations: Annotations,
     /// The checker at whose first violation the run had to end, if there is one.
     pub stop_at: Option<String>,
     /// Whether the run had the option of the same name, which its repetitions need too.
@@ -563,8 +570,6 @@ pub struct Overview {
     pub disk_capacity: Option<u64>,
     /// The views that show the patterns that were off.
     pub views: Vec<StateView>,
-    /// The lesson of the scenario, with its captions if they were written for this run.
-    pub lesson: Option<Lesson>,
     /// For each action in the playground, the time from it to the next one or to the recovery
     /// phase.
     pub branches: Vec<Range<Instant>>,

@@ -49,7 +49,7 @@ pub(super) struct Circumstances<'a> {
 /// Returns a report with the verdict, its reasons and the checkers' results, and nothing else.
 /// `violations` are those of the outcome, in the same order.
 pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -> RunReport {
-    let Circumstances { scenario, outcome, overview, .. } = run;
+    let Circumstances { outcome, overview, .. } = run;
     let mut report =
         RunReport { stopped: EarlyStop::of(outcome, overview), ..RunReport::default() };
     let early_end = run.early_end();
@@ -81,7 +81,7 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
     }
 
     let is_certain = report.unknown_because.is_empty();
-    report.as_expected = match &scenario.expect {
+    report.as_expected = match &overview.annotations.expect {
         Expectation::Ok => !has_new && is_certain,
         Expectation::Violation(name) => {
             report.violations.iter().any(|found| found.checker == *name && !found.is_excused())

@@ -12,7 +12,7 @@ use elara_base::system::{
     LatencyBounds, LowerBound, OptionValue, ServedBy, SessionSupport, SystemConfig, TooLow,
 };
 use elara_scenario::expectations::Checks;
-use elara_scenario::{Scenario, duration_text};
+use elara_scenario::{Scenario, ScenarioFile, duration_text};
 use elara_simulation::client::workload::Routing;
 use elara_simulation::world::fault::{ConcreteFault, PartitionShape};
 use elara_simulation::world::nemesis::swarm::{MAELSTROM_KINDS, SwarmObstacle};
@@ -35,9 +35,10 @@ pub struct Warning {
 
 /// The warnings about a valid scenario. A recorded failure has none, because elara wrote it.
 #[must_use]
-pub fn warnings(scenario: &Scenario) -> Vec<Warning> {
+pub fn warnings(file: &ScenarioFile) -> Vec<Warning> {
+    let ScenarioFile { scenario, annotations } = file;
     let Ok(config) = scenario.system.config(&scenario.without) else { return Vec::new() };
-    if scenario.failure.is_some() {
+    if annotations.failure.is_some() {
         return Vec::new();
     }
 
@@ -50,7 +51,7 @@ pub fn warnings(scenario: &Scenario) -> Vec<Warning> {
     warnings.check_promises(scenario);
     warnings.check_scheduled_faults(scenario);
     warnings.check_random_faults(scenario);
-    warnings.check_lesson(scenario);
+    warnings.check_lesson(file);
     warnings.0
 }
 
@@ -364,9 +365,9 @@ impl Warnings {
     }
 
     /// Warns if the scenario's animation, its `lesson`, begins only after the faults and the load.
-    fn check_lesson(&mut self, scenario: &Scenario) {
-        let end = scenario.duration;
-        if scenario.lesson.as_ref().is_some_and(|lesson| lesson.from >= end) {
+    fn check_lesson(&mut self, file: &ScenarioFile) {
+        let end = file.scenario.duration;
+        if file.annotations.lesson.as_ref().is_some_and(|lesson| lesson.from >= end) {
             let end = duration_text(end);
             let message =
                 format!("the faults and the load end after {end}: there is nothing to animate");

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::json::{IdAllocator, Json, Origin};
 use crate::reading::{add_builder_keys, read};
-use crate::{Scenario, to_value};
+use crate::{ScenarioFile, to_value};
 
 /// These objects are not settings, so they are written in full.
 const RECORDED_KEYS: [&str; 2] = ["failure", "inputs"];
@@ -18,9 +18,9 @@ const RECORDED_KEYS: [&str; 2] = ["failure", "inputs"];
 const ANY_FILE: &str = "<any folder>/record.json";
 
 /// The scenario as JSON, with only the keys that it needs.
-pub(super) fn without_defaults(scenario: &Scenario) -> Value {
-    let mut root = to_value(scenario);
-    remove_needless_keys(&mut root, "", &|root| is_read_as(root, scenario));
+pub(super) fn without_defaults(file: &ScenarioFile) -> Value {
+    let mut root = to_value(file);
+    remove_needless_keys(&mut root, "", &|root| is_read_as(root, file));
     root
 }
 
@@ -49,13 +49,12 @@ fn remove_needless_keys(root: &mut Value, pointer: &str, is_same: &dyn Fn(&Value
 /// Whether the JSON means this scenario, both with and without the default keys that the builder of
 /// a user's cluster adds. So a recorded failure does not rely on a setting of the builder, which
 /// its user may change.
-fn is_read_as(root: &Value, scenario: &Scenario) -> bool {
-    let systems = scenario.system.as_list();
+fn is_read_as(root: &Value, file: &ScenarioFile) -> bool {
+    let systems = file.scenario.system.as_list();
     let mut ids = IdAllocator::default();
     let mut tree = Json::from_value(root.clone(), Origin::Code, &mut ids);
-    let is_same = |tree: &mut Json| {
-        read(tree, systems, Path::new(ANY_FILE)).is_ok_and(|read| read == *scenario)
-    };
+    let is_same =
+        |tree: &mut Json| read(tree, systems, Path::new(ANY_FILE)).is_ok_and(|read| read == *file);
 
     if !is_same(&mut tree) {
         return false;

@@ -4,7 +4,6 @@
 use std::fmt;
 use std::time::Duration;
 
-use elara_base::primitives::digest::Digest;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_checkers::{Property, ServiceLevel, registry};
@@ -145,23 +144,12 @@ pub struct RecordedFailure {
     pub command: String,
     /// Whether shrinking has finished, so that the failure needs each of its faults.
     pub shrunk: bool,
-    /// The [digest of its scenario](crate::Scenario::settings_digest), which shows later edits.
+    /// The [digest of its scenario](crate::ScenarioFile::settings_digest), which shows later edits.
     pub settings: Option<String>,
     /// How many of its variations failed when it was shrunk.
     pub variations: Option<FailureRate>,
-    /// The [settings](crate::Scenario::origin_settings) of the scenario that has found it.
+    /// The [settings](crate::ScenarioFile::origin_settings) of the scenario that has found it.
     pub origin: Option<serde_json::Value>,
-}
-
-impl crate::Scenario {
-    /// A digest of all settings that decide the run, without the keys that recording adds. A
-    /// recorded failure stores it, so that a replay can tell that the file was edited.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn settings_digest(&self) -> String {
-        let plain = Self { about: String::new(), failure: None, inputs: None, ..self.clone() };
-        format!("{:016x}", Digest::of(&plain.to_json()))
-    }
 }
 
 /// The number of failures among some runs.

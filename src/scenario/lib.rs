@@ -20,6 +20,7 @@ mod distribution;
 mod entries;
 mod error;
 pub mod fault;
+mod file;
 mod fixed;
 mod inputs;
 mod json;
@@ -54,15 +55,12 @@ mod values;
 pub mod workload;
 mod write;
 
-use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
-use elara_base::book::lesson::Lesson;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
+use elara_base::system::HostProfile;
 use elara_base::system::inputs::RecordedInputs;
-use elara_base::system::{Description, HostProfile};
 use elara_checkers::ServiceLevel;
 use elara_simulation::client::step::Step;
 use elara_simulation::client::workload::{Repair, WorkloadOptions};
@@ -77,22 +75,18 @@ use elara_workloads::commands::COMMANDS;
 use serde_json::Value;
 
 use crate::book::descriptions;
-use crate::codec::{
-    Codec, DURATION, POSITIVE_DURATION, PROBABILITY, TEXT, number, object, objects, word,
-};
-use crate::error::{Decoded, Document, Problem, decode_text};
+use crate::codec::{Codec, DURATION, POSITIVE_DURATION, PROBABILITY, TEXT, number, object, word};
+use crate::error::{Decoded, Problem};
 pub use crate::error::{ErrorLocation, ScenarioError, SourceExcerpt, too_large};
-use crate::expectations::{
-    CHECKS, Checks, EXPECTATION, Expectation, PairedRun, RecordedFailure, WatchedMinority,
-};
+use crate::expectations::{CHECKS, Checks, WatchedMinority};
 use crate::fault::TIMELINE;
+pub use crate::file::{Annotations, ScenarioFile};
 pub use crate::fixed::path_covers;
 use crate::json::Json;
 pub use crate::keys::KeySchema;
 use crate::keys::{Context, Keys, Object};
 use crate::known::KnownFailure;
 use crate::nemesis::NEMESIS;
-use crate::reading::{parse_tree, read};
 use crate::roles::NAMED_ROLES;
 use crate::seed::SEED;
 pub use crate::suggest::{KnownName, did_you_mean, name_hint, one_of};
@@ -113,7 +107,8 @@ const SEED_DEFAULT: u64 = 1;
 /// The duration that [`Scenario::new`] sets. A file must state its own.
 const DURATION_DEFAULT: Duration = Duration::from_secs(10);
 
-/// A test as plain data: the system, the cluster, the workload, the faults and the checks.
+/// A test as plain data: the system, the cluster, the workload, the faults and the checks. With a
+/// seed, it decides the events and the violations of a run.
 ///
 /// Read it from JSON, and change it with [`set`](Self::set).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -195,24 +190,9 @@ pub struct Scenario {
     pub availability: Option<Probability>,
     /// The coverage points that a run must reach, or its verdict is *unknown*.
     pub coverage: Vec<String>,
-    /// The expected verdict.
-    #[doc(hidden)]
-    pub expect: Expectation,
     /// The failures that count as expected.
     #[doc(hidden)]
     pub known: Vec<KnownFailure>,
-    /// Captions for its animation.
-    #[doc(hidden)]
-    pub lesson: Option<Lesson>,
-    /// The times of the actions that were taken in the playground, in order.
-    #[doc(hidden)]
-    pub branches: Vec<Instant>,
-    /// Patterns that this scenario needs, and the violations without them, for `elara ablate`.
-    #[doc(hidden)]
-    pub ablations: Vec<PairedRun>,
-    /// The violation, if this is a recorded failure.
-    #[doc(hidden)]
-    pub failure: Option<RecordedFailure>,
     /// In a recorded failure of programs: the real machine as they saw it. A run restores it.
     #[doc(hidden)]
     pub inputs: Option<RecordedInputs>,
@@ -253,57 +233,19 @@ impl Scenario {
             service_level: None,
             availability: None,
             coverage: Vec::new(),
-            expect: Expectation::Ok,
             known: Vec::new(),
-            lesson: None,
-            branches: Vec::new(),
-            ablations: Vec::new(),
-            failure: None,
             inputs: None,
         }
     }
 
     /// Reads a scenario of one of elara's systems from the bytes of a file, and applies the
-    /// overrides (`PATH=VALUE`). `file` is the name in error messages.
+    /// overrides (`PATH=VALUE`). `file` is the name in error messages. The annotations of the file,
+    /// such as `expect`, are left out.
     ///
     /// # Errors
     /// The first problem, with its location and the fix.
     pub fn parse(file: &str, bytes: &[u8], overrides: &[String]) -> Result<Self, ScenarioError> {
-        Self::parse_with(&descriptions(), file, bytes, overrides)
-    }
-
-    /// Reads a scenario of one of these systems, such as your own.
-    ///
-    /// # Errors
-    /// As [`parse`](Self::parse).
-    #[doc(hidden)]
-    pub fn parse_with(
-        systems: &[Arc<Description>],
-        file: &str,
-        bytes: &[u8],
-        overrides: &[String],
-    ) -> Result<Self, ScenarioError> {
-        let text = decode_text(file, bytes)?;
-        let document = Document { file, text, overrides };
-        let mut tree = parse_tree(&document, systems)?;
-        let mut scenario = read(&mut tree, systems, Path::new(file))
-            .map_err(|problem| document.error(&tree, problem))?;
-
-        if overrides.is_empty() {
-            // A recorded failure also has the settings of the scenario that found it.
-            origin::check(&document, &tree, systems)?;
-        } else {
-            // With overrides, the run is no longer the recorded one.
-            scenario.failure = None;
-            scenario.inputs = None;
-        }
-
-        if let Some(lesson) = &mut scenario.lesson
-            && !overrides.iter().all(|change| lesson::keeps_captions(change))
-        {
-            lesson.drop_captions();
-        }
-        Ok(scenario)
+        Ok(ScenarioFile::parse(&descriptions(), file, bytes, overrides)?.scenario)
     }
 
     /// The scenario with one field changed, in the syntax of `--set`: `network.loss=0.05`. This is
@@ -312,46 +254,13 @@ impl Scenario {
     /// # Errors
     /// If the path or the value is invalid.
     pub fn set(&self, change: &str) -> Result<Self, ScenarioError> {
-        let text = write::pretty(&to_value(self));
-        Self::parse_with(self.system.as_list(), "scenario", text.as_bytes(), &[change.to_owned()])
+        Ok(ScenarioFile::from(self).set(change)?.scenario)
     }
 
-    /// Turns the warning `problem` into a message with a location: that of the first of `paths`
-    /// that the file sets, or else the whole scenario. So the `Ok` value is a `ScenarioError` too.
-    ///
-    /// # Errors
-    /// If the bytes are not a scenario.
-    #[doc(hidden)]
-    pub fn locate(
-        file: &str,
-        bytes: &[u8],
-        overrides: &[String],
-        paths: &[String],
-        problem: &str,
-    ) -> Result<ScenarioError, ScenarioError> {
-        let text = decode_text(file, bytes)?;
-        let document = Document { file, text, overrides };
-        let tree = parse_tree(&document, &[])?;
-
-        let value = paths.iter().find_map(|path| overrides::value_at(&tree, path));
-        Ok(document.error(&tree, Problem::at(value.unwrap_or(&tree), problem)))
-    }
-
-    /// Writes the scenario. Reading it gives the same scenario. A recorded failure has only the
-    /// values that differ from their defaults, and any other scenario has all.
+    /// Writes the scenario, with all its keys. Reading it gives the same scenario.
     #[must_use]
     pub fn to_json(&self) -> String {
-        if self.failure.is_some() {
-            return write::pretty(&defaults::without_defaults(self));
-        }
-        self.to_json_with_defaults()
-    }
-
-    /// Writes all keys, even of a recorded failure, for a reader that does not know the defaults.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn to_json_with_defaults(&self) -> String {
-        write::pretty(&to_value(self))
+        ScenarioFile::from(self).to_json()
     }
 
     /// The patterns that the scenario switches off, followed by those in `extra`.
@@ -391,22 +300,23 @@ fn calm_default(duration: Duration) -> Duration {
     (duration / 10).min(Duration::from_secs(1))
 }
 
-/// Writes a scenario as JSON. It is cloned because `keys`, which also reads, needs `&mut self`.
-fn to_value(scenario: &Scenario) -> Value {
-    Keys::write(&scenario.cluster, |keys| scenario.clone().keys(keys))
+/// Writes a file as JSON. It is cloned because `keys`, which also reads, needs `&mut self`.
+fn to_value(file: &ScenarioFile) -> Value {
+    Keys::write(&file.scenario.cluster, |keys| file.clone().keys(keys))
 }
 
 fn root_schema() -> Value {
     schema::of_keys(|keys| blank().keys(keys))
 }
 
-/// A scenario before any key is read.
-fn blank() -> Scenario {
-    Scenario::new("", SystemChoice::own(), Topology::default())
+/// A file before any key is read.
+fn blank() -> ScenarioFile {
+    Scenario::new("", SystemChoice::own(), Topology::default()).into()
 }
 
 impl Scenario {
-    /// Lists the keys. Order matters: a key can only be validated against earlier ones.
+    /// Lists the keys that precede the annotations. Order matters: a key can only be validated
+    /// against earlier ones.
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the scenario", "A scenario of elara.");
         // The next two keys have no field in a scenario, so they are bound to temporary values.
@@ -433,8 +343,7 @@ impl Scenario {
         self.fault_keys(keys);
         keys.key("limits", "when a run that does not end is stopped")
             .omit_default(&mut self.limits, object());
-        self.expectation_keys(keys);
-        keys.check(|json, _| self.check_steps(json));
+        self.check_keys(keys);
     }
 
     /// Lists the keys that say what runs, and for how long. A scenario has either `servers` and
@@ -563,8 +472,8 @@ impl Scenario {
         keys.check(|json, _| self.check_heal_scope(json));
     }
 
-    /// Lists the keys that say how a run is judged, and those of lessons and recorded failures.
-    fn expectation_keys(&mut self, keys: &mut Keys<'_>) {
+    /// Lists the keys that say how a run is judged.
+    fn check_keys(&mut self, keys: &mut Keys<'_>) {
         keys.key("without", "the patterns that are off").defaulted(&mut self.without, PATTERNS);
 
         keys.key(
@@ -586,23 +495,6 @@ impl Scenario {
             .optional(&mut self.availability, PROBABILITY);
         keys.key("coverage", "the coverage points that must be reached")
             .defaulted(&mut self.coverage, COVERAGE_POINTS);
-
-        keys.key("expect", "the expected verdict; default \"ok\"")
-            .defaulted(&mut self.expect, EXPECTATION);
-        keys.key("known", "the failures that a sweep counts, without failing for them")
-            .synonyms(&["known-failures", "known-bugs", "ignore"])
-            .omit_default(&mut self.known, objects());
-
-        keys.key("lesson", "captions for the animation").omit_none(&mut self.lesson, object());
-        keys.key("branches", "the times of actions in the playground, for the animation")
-            .omit_default(&mut self.branches, lesson::BRANCHES);
-        keys.key("ablations", "what breaks without a pattern, for `elara ablate`")
-            .defaulted(&mut self.ablations, objects());
-
-        keys.key("failure", "in a recorded failure: what was found")
-            .optional(&mut self.failure, object());
-        keys.key("inputs", "in a recorded failure of programs: their directory, PATH and files")
-            .omit_none(&mut self.inputs, object());
     }
 }
 

@@ -13,10 +13,11 @@ use crate::codec::Codec;
 use crate::defaults::without_defaults;
 use crate::entries::entries;
 use crate::error::{Document, Problem};
+use crate::expectations::RecordedFailure;
 use crate::json::{Json, JsonContent, shorten};
 use crate::keys::join_with_and;
 use crate::reading::{read, tree_of};
-use crate::{Scenario, ScenarioError, path_covers, schema};
+use crate::{Scenario, ScenarioError, ScenarioFile, path_covers, schema};
 
 /// The keys that a swarm or shrinking may replace. The system and the checkers are the record's.
 const KEYS: [&str; 13] = [
@@ -82,17 +83,17 @@ fn merged_tree(record: &Json) -> Option<Json> {
     Some(Json { content: JsonContent::Object(kept.chain(settings).cloned().collect()), ..*record })
 }
 
-#[doc(hidden)]
-impl Scenario {
+impl ScenarioFile {
     /// The settings that a recorded failure keeps in `failure.origin`, so that `replay` can try
     /// other seeds of this scenario. `None` if that is not worthwhile: the scenario lists steps,
     /// watches fixed nodes, or has real programs, which are slow.
     #[must_use]
     pub fn origin_settings(&self) -> Option<Value> {
-        if let Some(origin) = self.failure.as_ref().and_then(|failure| failure.origin.as_ref()) {
+        let Self { scenario, annotations } = self;
+        if let Some(RecordedFailure { origin: Some(origin), .. }) = &annotations.failure {
             return Some(origin.clone());
         }
-        if self.steps.is_some() || self.watch.is_some() || self.host().has_processes {
+        if scenario.steps.is_some() || scenario.watch.is_some() || scenario.host().has_processes {
             return None;
         }
 
@@ -104,12 +105,13 @@ impl Scenario {
     /// Rebuilds the scenario that found this recorded failure, from `failure.origin`. `None` for
     /// real programs, and if those settings are missing or no longer fit the rest of the file.
     #[must_use]
-    pub fn origin(&self) -> Option<Self> {
-        if self.host().has_processes {
+    pub fn origin(&self) -> Option<Scenario> {
+        if self.scenario.host().has_processes {
             return None;
         }
 
         let mut merged = merged_tree(&tree_of(self))?;
-        read(&mut merged, self.system.as_list(), Path::new("")).ok()
+        let origin = read(&mut merged, self.scenario.system.as_list(), Path::new("")).ok()?;
+        Some(origin.scenario)
     }
 }

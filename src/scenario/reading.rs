@@ -11,7 +11,7 @@ use crate::json::{IdAllocator, Json, Origin};
 use crate::keys::{Context, Keys};
 use crate::servers::shipped;
 use crate::workload::read_kind;
-use crate::{Scenario, ScenarioError, blank, comment, overrides, read_version, to_value};
+use crate::{ScenarioError, ScenarioFile, blank, comment, overrides, read_version, to_value};
 
 /// Parses the file into a tree, and applies the `--set` options. It also adds the keys that the
 /// file only implies: the defaults of a cluster that a user has built in Rust, and the keys of
@@ -87,9 +87,9 @@ fn add_default_keys(object: &mut Json, defaults: &Value, ids: &mut IdAllocator) 
     }
 }
 
-/// The tree of a scenario that has no text.
-pub fn tree_of(scenario: &Scenario) -> Json {
-    Json::from_value(to_value(scenario), Origin::Code, &mut IdAllocator::default())
+/// The tree of a file that has no text.
+pub fn tree_of(file: &ScenarioFile) -> Json {
+    Json::from_value(to_value(file), Origin::Code, &mut IdAllocator::default())
 }
 
 /// Turns the name of a workload or of a shipped server into an object, so that `--set` can add
@@ -102,7 +102,7 @@ fn expand_short_forms(tree: &mut Json, ids: &mut IdAllocator) {
 }
 
 /// Removes the comments from a tree, and reads the rest as a scenario of one of `systems`.
-pub fn read(json: &mut Json, systems: &[Arc<Description>], file: &Path) -> Decoded<Scenario> {
+pub fn read(json: &mut Json, systems: &[Arc<Description>], file: &Path) -> Decoded<ScenarioFile> {
     comment::remove(json)?;
 
     // A file of another version may be invalid in this one, so the version is checked first.
@@ -127,7 +127,7 @@ pub fn read(json: &mut Json, systems: &[Arc<Description>], file: &Path) -> Decod
         ..Context::new(systems)
     };
 
-    let mut scenario = blank();
-    Keys::read(json, &context, |keys| scenario.keys(keys))?;
-    Ok(scenario)
+    let mut content = blank();
+    Keys::read(json, &context, |keys| content.keys(keys))?;
+    Ok(content)
 }

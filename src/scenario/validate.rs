@@ -19,14 +19,14 @@ impl Scenario {
             ScenarioError { location, path, problem, hint, excerpt: None }
         };
 
-        let mut tree = tree_of(self);
+        let mut tree = tree_of(&self.into());
         let reread = read(&mut tree, self.system.as_list(), "".as_ref());
         let reread = reread.map_err(|Problem { id, message, hint }| {
             let (path, _) = tree.locate(id).expect("a problem is about a value or key of its tree");
             error(path, message, hint)
         })?;
 
-        let Some(field) = differing_field(self, &reread) else { return Ok(()) };
+        let Some(field) = differing_field(self, &reread.scenario) else { return Ok(()) };
         let problem = "no scenario file can express this: a name appears twice, or a value has the \
             wrong type";
         Err(error(field.to_owned(), problem.to_owned(), String::new()))
@@ -46,8 +46,7 @@ fn differing_field(left: &Scenario, right: &Scenario) -> Option<&'static str> {
     let fields = compare! {
         name about seed system cluster network disk clock cpu workload faults nemesis calm budget
         duration recovery repair heal_scope limits without checks watch service_level availability
-        coverage expect known lesson branches ablations failure inputs steps skips_impossible_steps
-        fixed
+        coverage known inputs steps skips_impossible_steps fixed
     };
     fields.into_iter().find(|(_, is_equal)| !is_equal).map(|(field, _)| field)
 }

@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::time::Duration;
 
 use elara::checker::{Checker, When};
+use elara::explore::ScenarioFile;
 use elara::internal::{Definition, HostRecord, HostResult, PlannedRun, Simulate};
 use elara::run::RunError;
 use elara::scenario::{Scenario, ScenarioError};
@@ -375,12 +376,13 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         }
 
         let text = scenario.to_string();
-        Scenario::parse_with(
+        let file = ScenarioFile::parse(
             slice::from_ref(self.description()),
             name,
             text.as_bytes(),
             &self.definition.changes,
-        )
+        )?;
+        Ok(file.scenario)
     }
 
     /// Whether this process is a node of a later cluster of the same test.

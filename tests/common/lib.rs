@@ -41,7 +41,8 @@ use std::time::Duration;
 
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
-use elara_scenario::Scenario;
+use elara_scenario::book::descriptions;
+use elara_scenario::{Scenario, ScenarioError, ScenarioFile};
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::ScheduledFault;
 
@@ -120,14 +121,23 @@ fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
 /// Loads a shipped scenario, with at most 100 nodes. A scenario with 1,000 nodes would take as long
 /// as all others together, and would test no more.
 pub fn load(file: &str) -> Scenario {
-    let path = root().join(file);
-    let bytes = fs::read(&path).expect("a shipped scenario");
-    let mut scenario = Scenario::parse(file, &bytes, &[]).unwrap_or_else(|error| panic!("{error}"));
+    load_file(file).scenario
+}
 
-    if scenario.cluster.size() > 100 {
-        scenario.cluster = Topology::of_size(100);
+/// As [`load`], with the annotations of the file.
+pub fn load_file(name: &str) -> ScenarioFile {
+    let bytes = fs::read(root().join(name)).expect("a shipped scenario");
+    let mut file = parse_file(name, &bytes, &[]).unwrap_or_else(|error| panic!("{error}"));
+
+    if file.scenario.cluster.size() > 100 {
+        file.scenario.cluster = Topology::of_size(100);
     }
-    scenario
+    file
+}
+
+/// Reads a file of one of the shipped systems.
+pub fn parse_file(name: &str, bytes: &[u8], set: &[String]) -> Result<ScenarioFile, ScenarioError> {
+    ScenarioFile::parse(&descriptions(), name, bytes, set)
 }
 
 /// A scenario of raft-kv that pauses the leader four times. It is long enough for tests of faults
@@ -152,9 +162,14 @@ pub const POWER_FAILURE: &str = "scenarios/total-power-failure.json";
 
 /// One run of a scenario, with some patterns off.
 pub fn run(scenario: &Scenario, seed: u64, without: &[String]) -> RunReport {
+    run_file(&scenario.into(), seed, without)
+}
+
+/// As [`run`], judged by the annotations of the file.
+pub fn run_file(file: &ScenarioFile, seed: u64, without: &[String]) -> RunReport {
     let options =
-        RunOptions { seed: Some(seed), without: without.to_vec(), ..RunOptions::default() };
-    elara_run::run(scenario, &options).unwrap_or_else(|error| panic!("{error}"))
+        RunOptions { seed: Some(seed), without: without.to_vec(), ..RunOptions::of_file(file) };
+    elara_run::run(&file.scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// The message of a failed expectation: enough to run it again.

@@ -8,6 +8,7 @@ use std::slice;
 use elara::prelude::*;
 use elara_base::claim::Claim;
 use elara_base::primitives::digest::Digest;
+use elara_scenario::ScenarioFile;
 
 /// The name of the invariant that all replicas are equal.
 pub const EQUAL: &str = "replicas-equal";
@@ -162,5 +163,7 @@ pub fn scenario(system: &dyn System, set: &[String]) -> Scenario {
         "workload": { "clients": [{ "count": 3 }], "keys": 2, "routing": "roaming",
             "operations": { "read": 1, "write": 1 }, "think": "50ms" },
         "duration": "2s", "recovery": "10s" }"#;
-    Scenario::parse_with(slice::from_ref(system.description()), "replicas", text, set).unwrap()
+    ScenarioFile::parse(slice::from_ref(system.description()), "replicas", text, set)
+        .unwrap()
+        .scenario
 }

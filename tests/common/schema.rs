@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use elara_run::systems::all;
-use elara_scenario::Scenario;
+use elara_scenario::ScenarioFile;
 use serde_json::Value;
 
 /// The schema for the systems that come with elara.
@@ -17,8 +17,8 @@ pub fn schema() -> &'static Value {
     &SCHEMA
 }
 
-pub fn parse(text: &str) -> Result<Scenario, String> {
-    Scenario::parse("s.json", text.as_bytes(), &[]).map_err(|error| error.to_string())
+pub fn parse(text: &str) -> Result<ScenarioFile, String> {
+    crate::parse_file("s.json", text.as_bytes(), &[]).map_err(|error| error.to_string())
 }
 
 /// Collects the JSON pointer of every object in a value.

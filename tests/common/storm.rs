@@ -4,6 +4,7 @@ use crate::clusters::opaque;
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, run_on};
 use elara_base::system::DEFAULT_DESCRIPTION;
+use elara_scenario::ScenarioFile;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Storm {
@@ -59,8 +60,8 @@ pub fn storm(set: &[&str]) -> Scenario {
         "network": { "delay": "1ms" }, "duration": "1s" }"#;
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
     let scenario =
-        Scenario::parse_with(&[DEFAULT_DESCRIPTION.clone()], "storm", text.as_bytes(), &set);
-    scenario.unwrap_or_else(|error| panic!("{error}"))
+        ScenarioFile::parse(&[DEFAULT_DESCRIPTION.clone()], "storm", text.as_bytes(), &set);
+    scenario.unwrap_or_else(|error| panic!("{error}")).scenario
 }
 
 pub fn run(nodes: Storm, set: &[&str], keep_trace: bool) -> RunReport {

@@ -7,7 +7,7 @@ use std::process::Command;
 use clap::ValueEnum;
 use elara_base::command_line::quoted;
 use elara_report::Exit;
-use elara_scenario::Scenario;
+use elara_scenario::ScenarioFile;
 use elara_scenario::expectations::Expectation;
 
 use crate::new::{SCHEMA_FILE, with_schema};
@@ -114,7 +114,7 @@ pub fn new_server(
     let mut scenarios = Vec::new();
     for (name, text) in files.iter().filter(|(name, _)| is_scenario(name)) {
         let file = folder.join(name).display().to_string();
-        let scenario = Scenario::parse_with(&program.descriptions(), &file, text.as_bytes(), &[])?;
+        let scenario = ScenarioFile::parse(&program.descriptions(), &file, text.as_bytes(), &[])?;
         scenarios.push((file, scenario));
     }
 
@@ -127,7 +127,7 @@ pub fn new_server(
     }
 
     // These commands come with elara, so save them as accepted. They then run without a prompt.
-    for (file, scenario) in &scenarios {
+    for (file, ScenarioFile { scenario, .. }) in &scenarios {
         program.trust.require(file, scenario, CommandSource::Trusted, &program.terminal)?;
         program.trust.remember(scenario, &program.terminal);
     }
@@ -152,9 +152,10 @@ fn is_scenario(name: &str) -> bool {
 }
 
 /// The commands to try, after the one that installs the server if it is missing.
-fn next_steps(server: ExampleServer, scenarios: &[(String, Scenario)], elara: &str) -> String {
+fn next_steps(server: ExampleServer, scenarios: &[(String, ScenarioFile)], elara: &str) -> String {
     let (_, first) = &scenarios[0];
-    let install = first.system.deployment.as_ref().and_then(|servers| servers.install.as_ref());
+    let install =
+        first.scenario.system.deployment.as_ref().and_then(|servers| servers.install.as_ref());
     let heading = if let Some(probe) = server.failed_probe()
         && let Some(install) = install
     {
@@ -167,10 +168,10 @@ fn next_steps(server: ExampleServer, scenarios: &[(String, Scenario)], elara: &s
     };
 
     let mut lines = vec![heading];
-    for (file, scenario) in scenarios {
+    for (file, ScenarioFile { annotations, .. }) in scenarios {
         let file = quoted(file);
         lines.push(format!("  {elara} run {file}"));
-        lines.push(if scenario.expect == Expectation::Ok {
+        lines.push(if annotations.expect == Expectation::Ok {
             format!("  {elara} sweep {file} --seeds 20")
         } else {
             format!("  {elara} shrink {file}")

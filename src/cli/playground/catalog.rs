@@ -6,7 +6,7 @@ use std::path::Path;
 use elara_base::book::{Pattern, PatternOrigin};
 use elara_base::system::{Ablation, Description};
 use elara_scenario::book::PATTERNS;
-use elara_scenario::{KnownName, Scenario, did_you_mean};
+use elara_scenario::{KnownName, ScenarioFile, did_you_mean};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -70,7 +70,7 @@ impl Catalog {
     pub fn new(wanted: Option<&str>, program: &Program<'_>) -> Result<Self, Failure> {
         let mut scenarios = program.shipped.scenarios();
         // The playground never starts real programs, so leave out the scenarios that do.
-        scenarios.retain(|(name, scenario)| program.admit_simulated(name, scenario).is_ok());
+        scenarios.retain(|(name, file)| program.admit_simulated(name, &file.scenario).is_ok());
         let mut lessons = lessons(&scenarios);
 
         let names = scenarios.iter().map(|(name, _)| name.as_str());
@@ -87,7 +87,7 @@ impl Catalog {
 
         let scenarios = scenarios
             .iter()
-            .map(|(name, scenario)| json!({ "name": name, "about": scenario.about }))
+            .map(|(name, file)| json!({ "name": name, "about": file.scenario.about }))
             .collect();
         let systems = program.descriptions().iter().map(|system| system_json(system)).collect();
         Ok(Self { program: program.name, first, own, prepared: None, lessons, scenarios, systems })
@@ -142,14 +142,14 @@ fn select(
             _ => failure,
         }
     })?;
-    let scenario = program.parse_and_warn(name, &text, &[])?;
+    let ScenarioFile { scenario, annotations } = program.parse_and_warn(name, &text, &[])?;
     // Reject a scenario that would start real programs.
     program.admit_simulated(name, &scenario)?;
 
     // The user's file must not take the name of a shipped lesson.
     let name = if lesson.is_some() { format!("./{name}") } else { name.to_owned() };
     if !scenario.without.is_empty()
-        && let Some(lesson) = &scenario.lesson
+        && let Some(lesson) = &annotations.lesson
     {
         let entry = LessonEntry {
             name: name.clone(),
@@ -187,7 +187,7 @@ fn system_json(system: &Description) -> Value {
 }
 
 /// The lessons whose scenarios this program has, in the order of the contents.
-fn lessons(scenarios: &[(String, Scenario)]) -> Vec<LessonEntry> {
+fn lessons(scenarios: &[(String, ScenarioFile)]) -> Vec<LessonEntry> {
     let book =
         PATTERNS.iter().filter(|pattern| matches!(pattern.origin, PatternOrigin::Chapter(_)));
     let names = (STORIES.iter().map(|name| (*name, "stories")))
@@ -202,10 +202,11 @@ fn lessons(scenarios: &[(String, Scenario)]) -> Vec<LessonEntry> {
 fn entry(
     name: &'static str,
     part: &'static str,
-    scenarios: &[(String, Scenario)],
+    scenarios: &[(String, ScenarioFile)],
 ) -> Option<LessonEntry> {
     let wanted = format!("{LESSONS}/{name}");
-    let (path, scenario) = scenarios.iter().find(|(path, _)| *path == wanted)?;
+    let (path, ScenarioFile { scenario, annotations }) =
+        scenarios.iter().find(|(path, _)| *path == wanted)?;
 
     let same_name = PATTERNS.iter().find(|pattern| pattern.name == name);
     let is_off = |pattern: &&Pattern| scenario.without.iter().any(|off| off == pattern.name);
@@ -217,7 +218,7 @@ fn entry(
         Some(PatternOrigin::Publication(publication)) => (None, Some(publication)),
         None => (None, None),
     };
-    let title = match &scenario.lesson {
+    let title = match &annotations.lesson {
         Some(lesson) if !lesson.title.is_empty() => lesson.title.clone(),
         _ => patterns::title(pattern),
     };

@@ -11,7 +11,6 @@ use elara_report::page;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
 use elara_run::run_on;
-use elara_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -56,30 +55,32 @@ impl PageRequest {
             return Err(Failure::Other(format!("there is no shipped scenario `{name}`")));
         };
         let parse = |set| program.parse_quietly(name, text.as_bytes(), set);
-        let scenario = parse(set)?;
+        let mut file = parse(set)?;
         // Find the scenario's system. This fails if the scenario would start real programs.
-        let system = program.admit_simulated(name, &scenario)?;
+        let system = program.admit_simulated(name, &file.scenario)?;
 
         let scene_of = if *outline { Scene::outline } else { Scene::of };
         let run = |options| {
-            run_on(system, &scenario, &options).map_err(|error| Failure::cannot_run(name, &error))
+            run_on(system, &file.scenario, &options)
+                .map_err(|error| Failure::cannot_run(name, &error))
         };
         match want {
-            Wanted::Run => run::page_data(name, scenario, system, set, scene_of, program),
+            Wanted::Run => run::page_data(name, file, system, set, scene_of, program),
             Wanted::Comparison => compare::page_data(name, text.as_bytes(), set, scene_of, program),
             Wanted::Verdict => {
-                let run = run(RunOptions::default())?;
+                let run = run(RunOptions::of_file(&file))?;
                 Ok(page::data(&json!({ "verdict": run.verdict, "digest": run.digest })))
             }
             // The user has acted at the time `ns` of the run, and gets a scenario with that action.
             // It is parsed again without `set`, so that it keeps its own `without` and `failure`.
             Wanted::Branch { ns, action } => {
-                let run = run(RunOptions { keep_events: true, ..RunOptions::default() })?;
-                let Scenario { without, failure, .. } = parse(&[])?;
-                let scenario = Scenario { without, failure, ..scenario };
-                let branched = branch(&scenario, &run, Instant::from_nanos(*ns), action)
+                let run = run(RunOptions { keep_events: true, ..RunOptions::of_file(&file) })?;
+                let unchanged = parse(&[])?;
+                file.scenario.without = unchanged.scenario.without;
+                file.annotations.failure = unchanged.annotations.failure;
+                let branched = branch(&file, &run, Instant::from_nanos(*ns), action)
                     .map_err(|reason| Failure::Other(format!("That is not possible: {reason}.")))?;
-                let branched_at = branched.branches.last().map(|at| at.as_nanos());
+                let branched_at = branched.annotations.branches.last().map(|at| at.as_nanos());
                 Ok(json!({ "text": branched.to_json(), "ns": branched_at }).to_string())
             }
         }

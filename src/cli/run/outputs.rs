@@ -85,7 +85,7 @@ fn write_pictures(
         files::write_atomically(path, &elara_report::diagram::render(report, &scene))?;
     }
     if let Some(path) = &output.report {
-        let scenario = &job.scenario.to_json();
+        let scenario = &job.file().to_json();
         write_page(path, &RunPage { run: report, scene: &scene, scenario })?;
     }
     Ok(())

@@ -8,11 +8,12 @@ use elara_explore::testing::{FOLDER, record_files};
 use elara_explore::variations::{VARIATIONS, Variations, search, vanished_failure};
 use elara_report::Exit;
 use elara_run::inputs::{changed_inputs, fingerprint};
+use elara_run::options::RunOptions;
 use elara_run::repeat::ReplayMismatch;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::variations::Recurrence;
-use elara_scenario::Scenario;
 use elara_scenario::expectations::RecordedFailure;
+use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::arguments::program::LogArguments;
 use crate::arguments::{Format, OutputArguments, ReplayArguments};
@@ -62,7 +63,7 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
         let mut first = first_run(job, output, program)?;
         let minimum_exit = compare_with_record(job, &mut first.report, program)?;
         // If the recorded failure no longer happens, variations must show that it is fixed.
-        let mut reported = match vanished_failure(&job.scenario, &first.report) {
+        let mut reported = match vanished_failure(&job.file(), &first.report) {
             Some(failure) => report_variations(job, failure, first, output, program)?,
             None => report_run(job, first, output, LogArguments::default(), program)?,
         };
@@ -85,7 +86,7 @@ fn compare_with_record(
     }
 
     // A plain seed has no record to compare with, so only warn that its run may have changed.
-    let Some(recorded) = &job.scenario.failure else {
+    let Some(recorded) = &job.options.annotations.failure else {
         if let Some(notice) =
             SeedFile::beside(name).and_then(|file| file.mismatch(&fingerprint(run)))
         {
@@ -137,7 +138,7 @@ fn report_variations(
         let outcome = if has_failed { RunOutcome::Failed } else { RunOutcome::Passed };
         bar.record_run(VARIATIONS, outcome);
     };
-    let found = search(job.system, &job.scenario, failure, run, &interrupt::is_interrupted, ended);
+    let found = search(job.system, &job.file(), failure, run, &interrupt::is_interrupted, ended);
     bar.clear();
     let Variations { report, failing } =
         found.map_err(|error| Failure::cannot_run(&job.name, &error))?;
@@ -154,10 +155,10 @@ fn report_variations(
     };
 
     let failing = RunReport { replay: job.command.clone(), ..failing };
-    let scenario = failure_scenario(&variation, &failing).expect("the variation has failed");
+    let record = failure_scenario(&variation, &failing).expect("the variation has failed");
     let file = format!("{FOLDER}/{}", variation_file_name(job.name.as_ref(), &failing));
     let saved = files::create_folder(FOLDER.as_ref())
-        .and_then(|()| program.write_scenario(file.as_ref(), &scenario));
+        .and_then(|()| program.write_scenario(file.as_ref(), &record));
     // Without the new file, the same command finds the variation again.
     let name = if saved.is_ok() { &file } else { &job.name };
     program.terminal.notice(&match saved {
@@ -168,10 +169,10 @@ fn report_variations(
     // Run the failing variation again, with the outputs that the user has asked for.
     let job = Job {
         name: name.clone(),
-        scenario,
+        scenario: record.scenario,
         command: program.replay_command(name),
         origin: ScenarioSource::Record(name),
-        options: job.options.clone(),
+        options: RunOptions { annotations: record.annotations, ..job.options.clone() },
         ..*job
     };
     let mut again = first_run(&job, output, program)?;
@@ -190,20 +191,22 @@ fn replay_job<'a>(
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
     let ReplayArguments { without, set, output, .. } = arguments;
-    let (mut scenario, system) = program.load_scenario(name, set)?;
+    let (ScenarioFile { mut scenario, mut annotations }, system) =
+        program.load_scenario(name, set)?;
     let seed = arguments.seed.unwrap_or(scenario.seed);
     let off = scenario.patterns_off_with(without);
     // With another seed or other patterns this is another run. The recorded failure and the
     // captions of a lesson do not apply to it.
     if seed != scenario.seed || off != scenario.without {
-        scenario = Scenario { seed, without: off, failure: None, ..scenario };
-        if let Some(lesson) = &mut scenario.lesson {
+        scenario = Scenario { seed, without: off, ..scenario };
+        annotations.failure = None;
+        if let Some(lesson) = &mut annotations.lesson {
             lesson.drop_captions();
         }
     }
 
     let command = program.command_for("replay", &quoted(name), without, set);
-    let (origin, command) = match (&scenario.failure, arguments.seed) {
+    let (origin, command) = match (&annotations.failure, arguments.seed) {
         (Some(_), _) => (ScenarioSource::Record(name), program.replay_command(name)),
         (None, Some(_)) => {
             (ScenarioSource::Scenario { name, without, set }, format!("{command} --seed {seed}"))
@@ -219,7 +222,7 @@ fn replay_job<'a>(
         name: name.to_owned(),
         system,
         scenario,
-        options: run_options(output),
+        options: RunOptions { annotations, ..run_options(output) },
         command,
         origin,
         check_determinism: output.check_determinism,

@@ -23,7 +23,7 @@ use elara_run::options::RunOptions;
 use elara_run::report::{StopCause, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
 use elara_run::{expand, run_until, run_valid};
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::world::fault::{ConcreteFault, PowerFailure, ScheduledFault, Target};
 use elara_simulation::world::nemesis::HealScope;
 
@@ -34,7 +34,7 @@ use crate::diagnosis::{Effort, LossCause};
 use crate::failure::{failure_scenario, file_stem, worst_violation};
 use crate::losses;
 use crate::shrink::explicit::fix_stream_ids;
-use crate::shrink::for_single_run;
+use crate::shrink::for_edits;
 use crate::shrink::forms::to_timed_scenario;
 use crate::shrink::times::end_at;
 use crate::trials::{TrialBudget, event_cost};
@@ -55,7 +55,7 @@ pub struct ScenarioCrashReport {
     /// The report. A crash point is the number of a step among those of all nodes.
     pub report: CrashReport,
     /// For each of its groups, a name for a file, and the record that replays the failure.
-    pub records: Vec<(String, Scenario)>,
+    pub records: Vec<(String, ScenarioFile)>,
 }
 
 /// Lets the first power failure of a scenario happen after each step that its nodes take before
@@ -159,7 +159,7 @@ fn without_power_failures(
     scenario: &Scenario,
     file_system: FileSystem,
 ) -> (Scenario, Option<PowerFailure>) {
-    let mut base = for_single_run(scenario);
+    let mut base = for_edits(scenario);
     fix_stream_ids(&mut base);
     base.disk.file_system = file_system;
 
@@ -269,7 +269,7 @@ fn explain(
     subject: &ScenarioSubject<'_>,
     case: &CrashCase,
     options: &CrashOptions<'_>,
-) -> Option<(DiagnosedFailure, (String, Scenario))> {
+) -> Option<(DiagnosedFailure, (String, ScenarioFile))> {
     let point = options.point(case.crash.at);
     let (scenario, _) = subject.run_with_losses(&point, &case.crash.loses);
     let first = subject.trials.report(&scenario, RunOptions::default())?;

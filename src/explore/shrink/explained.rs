@@ -5,7 +5,7 @@ use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, StopCause};
 use elara_run::run_valid;
 use elara_run::systems::System;
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::shrink::runner::violation_by;
 use crate::shrink::{ShrinkError, violated_checkers};
@@ -26,10 +26,11 @@ pub struct ExplainedRun {
 /// violation.
 pub fn explain(
     system: &dyn System,
-    scenario: &Scenario,
+    file: &ScenarioFile,
     checker: &str,
 ) -> Result<ExplainedRun, ShrinkError> {
-    let options = RunOptions { keep_trace: true, ..RunOptions::default() };
+    let scenario = &file.scenario;
+    let options = RunOptions { keep_trace: true, ..RunOptions::of_file(file) };
     explain_run(scenario, run_valid(system, scenario, &options, &|| false)?, checker)
 }
 

@@ -174,7 +174,7 @@ fn shrink_briefly(
 ) -> Result<(), RunError> {
     let run = &mut sample.run;
     let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..scenario.clone() };
-    let found = SmallestFailure::find(system, &scenario, options, Effort::Brief);
+    let found = SmallestFailure::find(system, &run.file_of(scenario), options, Effort::Brief);
 
     if let Some(found) = ShrinkError::recover(found, run)?
         && sample.smallest.as_ref().is_none_or(|earlier| earlier.runs() <= found.runs())

@@ -13,7 +13,7 @@ use elara_explanation::Explanation;
 use elara_run::RunError;
 use elara_run::report::{NodeSymptoms, RunReport};
 use elara_run::systems::System;
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::diagnosis::Effort;
 use crate::failure::{failure_scenario, file_name};
@@ -61,11 +61,11 @@ pub(super) fn report(
     lines.extend(run.difference_notice());
 
     // proptest ends the message with a full stop, so a command must not come last.
-    if let Ok(Some(Shrunk { scenario, file_name, .. })) = shrunk {
+    if let Ok(Some(Shrunk { record, file_name, .. })) = shrunk {
         let replay = test_command(RECORD_VARIABLE, &format!("{FOLDER}/{file_name}"));
         lines.push(format!("replay: {replay}"));
         lines.push(format!("the original run: {}", run.replay));
-        lines.push(save(system, &scenario, &file_name));
+        lines.push(save(system, &record, &file_name));
     } else {
         let record = failure_scenario(scenario, &run).expect("the violation was not expected");
         lines.push(format!("replay: {}", run.replay));
@@ -108,7 +108,7 @@ fn try_shrink(
     let effort = if scenario.host().has_slow_start() { Effort::Brief } else { Effort::Whole };
 
     let scenario = Scenario { seed: run.seed, ..scenario.clone() };
-    let smallest = SmallestFailure::find(system, &scenario, &options, effort);
+    let smallest = SmallestFailure::find(system, &run.file_of(scenario), &options, effort);
     ShrinkError::recover(smallest.and_then(|smallest| smallest.record(system, &options)), run)
 }
 
@@ -168,11 +168,11 @@ fn example_option() -> Option<String> {
 }
 
 /// Saves a recorded failure, and returns the line that says where.
-pub(super) fn save(system: &dyn System, record: &Scenario, name: &str) -> String {
+pub(super) fn save(system: &dyn System, record: &ScenarioFile, name: &str) -> String {
     let path = Path::new(FOLDER).join(name);
     let file = path.to_string_lossy();
     match write_atomically(&path, &record.to_json()) {
-        Ok(()) => format!("saved: {file} ({})", replay_hint(system, record, &file)),
+        Ok(()) => format!("saved: {file} ({})", replay_hint(system, &record.scenario, &file)),
         Err(error) => format!("not saved: cannot write {file}: {error}"),
     }
 }

@@ -13,7 +13,7 @@ use elara_run::{RunError, run_on};
 
 use crate::failure::{failure_scenario, variation_file_name};
 use crate::testing::counterexample::{explain_run, replay_hint, save};
-use crate::testing::{expecting_ok, load_for};
+use crate::testing::{options_of_test, read_for};
 use crate::variations::search;
 
 /// The path itself; or if it is a folder, the JSON files in it, sorted.
@@ -69,13 +69,13 @@ pub fn expect_fixed(system: &dyn System, path: &str) {
 /// The lines that say why the bug of a record may not be fixed; none if it is fixed.
 #[track_caller]
 fn why_not_fixed(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
-    let record = load_for(system, file);
-    let Some(failure) = &record.failure else {
+    let record = read_for(system, file);
+    let Some(failure) = &record.annotations.failure else {
         return Ok(vec!["not a recorded failure; test a scenario with `expect_ok_on`".to_owned()]);
     };
 
-    let scenario = &expecting_ok(&record);
-    let mut run = run_on(system, scenario, &RunOptions::default())?;
+    let scenario = &record.scenario;
+    let mut run = run_on(system, scenario, &options_of_test(&record))?;
     Repeater::new(system, scenario).repeat(&mut run, &RunOptions::default())?;
     if let Some(difference) = run.difference_notice() {
         return Ok(vec![difference]);
@@ -91,7 +91,7 @@ fn why_not_fixed(system: &dyn System, file: &str) -> Result<Vec<String>, RunErro
     }
 
     // The recorded run no longer shows the bug, so try slightly changed copies of it.
-    let found = search(system, scenario, failure, &run, &|| false, &mut |_| {})?;
+    let found = search(system, &record, failure, &run, &|| false, &mut |_| {})?;
     let mut lines = found.report.lines();
     match (found.report.verdict(), found.failing) {
         // The bug is fixed: print the lines, and return none.

@@ -16,7 +16,7 @@ use elara_base::primitives::random::{Probability, Purpose, Stream};
 use elara_base::primitives::time::Instant;
 use elara_checkers::registry::checks_performance;
 use elara_run::options::RunOptions;
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::client::step::{Firings, Step};
 use elara_simulation::world::fault::{ConcreteFault, Target, Trigger};
 use elara_simulation::world::options::DiskOptions;
@@ -24,7 +24,7 @@ use elara_simulation::world::options::DiskOptions;
 use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::roles::with_role;
 use crate::shrink::times::{event_times, map_times};
-use crate::shrink::{for_single_run, remove_performance_goals};
+use crate::shrink::{for_edits, remove_performance_goals};
 use crate::trials::{Ended, Trial, Trials, has_script};
 
 /// A shrunk run ends at its violation, which may now come this much later.
@@ -57,8 +57,8 @@ pub(super) struct Neighbourhood<'a> {
 
 impl<'a> Neighbourhood<'a> {
     /// Prepares the variations of a recorded failure that `checker` has found.
-    pub fn new(trials: &'a Trials<'a>, record: &Scenario, checker: &str) -> Self {
-        let mut recorded = for_single_run(record);
+    pub fn new(trials: &'a Trials<'a>, record: &ScenarioFile, checker: &str) -> Self {
+        let mut recorded = for_edits(&record.scenario);
         fix_stream_ids(&mut recorded);
 
         let has_fixed_timing = has_script(trials.system) || checks_performance(checker);
@@ -381,8 +381,8 @@ mod tests {
             "duration": "1s",
             "workload": { "clients": [{ "count": 1 }],
                 "script": [{ "client": 0, "at": "20ms", "do": "read", "key": 0 }] } }"#;
-        let record = Scenario::parse("a", json, &[]).unwrap();
-        let system = shipped(&record.system).unwrap();
+        let record = ScenarioFile::from(Scenario::parse("a", json, &[]).unwrap());
+        let system = shipped(&record.scenario.system).unwrap();
 
         let delays = Trials::scope(system, None, TrialBudget::until(&|| false), |trials| {
             let around = Neighbourhood::new(trials, &record, "linearizability");

@@ -12,7 +12,8 @@ use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_run::run;
 use elara_run::systems::shipped;
-use elara_scenario::Scenario;
+use elara_scenario::book::descriptions;
+use elara_scenario::{Scenario, ScenarioFile};
 
 use super::*;
 use crate::diagram::canvas::{overlap, width};
@@ -38,11 +39,11 @@ fn explained(name: &str) -> (RunReport, Explanation) {
     let file = format!("scenarios/without/{name}.json");
     let bytes = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&file))
         .expect("shipped");
-    let scenario = Scenario::parse(&file, &bytes, &[]).expect("it is valid");
+    let record = ScenarioFile::parse(&descriptions(), &file, &bytes, &[]).expect("it is valid");
 
-    let system = shipped(&scenario.system).expect("it comes with elara");
-    let checker = &scenario.failure.as_ref().expect("it records a failure").id.checker;
-    let replay = explain(system, &scenario, checker).expect("it fails");
+    let system = shipped(&record.scenario.system).expect("it comes with elara");
+    let checker = &record.annotations.failure.as_ref().expect("it records a failure").id.checker;
+    let replay = explain(system, &record, checker).expect("it fails");
     (replay.report, replay.explanation)
 }
 

@@ -78,7 +78,7 @@ fn the_first_line_is_the_verdict() {
     assert_eq!(first(&run), "Ok: 1 check held over 8,626 operations.");
 
     run.as_expected = false;
-    run.overview.expect = Expectation::Violation("progress".into());
+    run.overview.annotations.expect = Expectation::Violation("progress".into());
     assert!(first(&run).starts_with("Not as expected: no violation of progress was found"));
 }
 

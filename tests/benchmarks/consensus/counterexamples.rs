@@ -24,7 +24,7 @@ fn counterexample(name: &str, bug: &str) -> (Shrunk, String) {
     let shrunk = shrink(&*subject.system, &scenario, &ShrinkOptions::default()).expect("it fails");
     let text = shrunk.explanation().join("\n");
 
-    let record = elara::scenario::parse(&*subject.system, &shrunk.scenario.to_json()).unwrap();
+    let record = elara::scenario::parse(&*subject.system, &shrunk.record.to_json()).unwrap();
     assert_eq!(record.checks, subject.swarm.checks);
     let fails =
         |scenario| run_on(&*subject.system, scenario, &RunOptions::default()).unwrap().fails();
@@ -85,7 +85,7 @@ fn assert_repetitions_are_counted(shrunk: &Shrunk) {
 #[test]
 fn a_lost_message_that_matters_is_a_step() {
     let (shrunk, text) = counterexample("sequence-paxos", "resend-prepare");
-    assert!(shrunk.scenario.to_json().contains(r#"{ "lose": "prepare", "from": "#), "{text}");
+    assert!(shrunk.record.to_json().contains(r#"{ "lose": "prepare", "from": "#), "{text}");
     assert!(text.contains(": Prepare { ") && text.contains(" is lost (sent in step "), "{text}");
     assert!(text.contains(" more of its kind until "), "the nodes repeat themselves: {text}");
 }
@@ -111,7 +111,7 @@ fn repeated_rounds_are_folded_and_keep_their_numbers() {
 #[test]
 fn timers_have_their_arguments_and_a_controller_without_a_role_is_never_stale() {
     let (shrunk, text) = counterexample("kafka", "maximal-isr");
-    assert_eq!(shrunk.scenario.cluster.kind_sizes(), [3, 1]);
+    assert_eq!(shrunk.record.scenario.cluster.kind_sizes(), [3, 1]);
     assert!(text.contains("controller1's timer Session(broker"), "{text}");
     assert!(!text.contains("from controller1 (stale"), "{text}");
 }
@@ -120,7 +120,7 @@ fn timers_have_their_arguments_and_a_controller_without_a_role_is_never_stale() 
 fn the_remaining_nodes_have_the_names_of_their_ids() {
     let (shrunk, _) = counterexample("or-set", "drop-common-dots");
     assert!(shrunk.after.nodes < shrunk.before.nodes);
-    assert_eq!(shrunk.scenario.cluster.names, ["n1", "n2", "n3"]);
+    assert_eq!(shrunk.record.scenario.cluster.names, ["n1", "n2", "n3"]);
 }
 
 #[test]

@@ -132,7 +132,7 @@ mod tests {
 
         // With another name of the timer, none of the steps can happen. The bug is still there.
         let file = std::env::temp_dir().join(format!("stale-vote-{}.json", std::process::id()));
-        let renamed = shrunk.scenario.to_json().replace("\"Election\"", "\"Renamed\"");
+        let renamed = shrunk.record.to_json().replace("\"Election\"", "\"Renamed\"");
         std::fs::write(&file, renamed).expect("there is room");
         let replay = || expect_fixed(system, &file.to_string_lossy());
         let failure = catch_unwind(AssertUnwindSafe(replay)).expect_err("it is not fixed");
@@ -168,7 +168,7 @@ mod tests {
         let shrunk = shrink(system, &saved, &options).expect("it fails");
 
         assert_eq!(shrunk.before.nodes, 5);
-        assert_eq!(shrunk.scenario.cluster.names, ["n1", "n2", "n3"]);
+        assert_eq!(shrunk.record.scenario.cluster.names, ["n1", "n2", "n3"]);
     }
 
     #[test]
@@ -234,10 +234,11 @@ mod tests {
         let shrunk = shrink(system, &proof, &ShrinkOptions::default()).expect("it fails");
 
         // The recorded bug is fixed. The swarm finds another one, which the steps do not reach.
-        let mut record = shrunk.scenario.set(r#"checks="safety""#).expect("it is valid");
-        record.failure = shrunk.scenario.failure;
-        record.without = vec!["election-restriction".to_owned()];
-        record.failure.as_mut().expect("it is a record").origin = raft.swarm.origin_settings();
+        let mut record = shrunk.record.set(r#"checks="safety""#).expect("it is valid");
+        let mut failure = shrunk.record.annotations.failure.expect("it is a record");
+        failure.origin = elara::explore::ScenarioFile::from(&raft.swarm).origin_settings();
+        record.annotations.failure = Some(failure);
+        record.scenario.without = vec!["election-restriction".to_owned()];
         let origin = record.origin().expect("it has one");
         let fails = |seed| {
             let options = RunOptions { seed: Some(seed), ..RunOptions::default() };

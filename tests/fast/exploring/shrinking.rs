@@ -61,10 +61,14 @@ fn shrunk(system: &Cluster<Worker>) -> Shrunk {
 fn a_run_that_is_stuck_keeps_settings_with_which_the_fixed_code_works() {
     let shrunk = shrunk(&workers(true));
     assert_eq!(shrunk.after.faults, 1, "with a window of 1, it would be stuck without the crash");
-    assert_eq!(shrunk.scenario.cluster.names, ["n1", "n2"], "the cluster states at least two");
+    assert_eq!(
+        shrunk.record.scenario.cluster.names,
+        ["n1", "n2"],
+        "the cluster states at least two"
+    );
 
     let fixed = workers(false);
-    let record = parse(&fixed, &shrunk.scenario.to_json()).unwrap();
+    let record = parse(&fixed, &shrunk.record.to_json()).unwrap();
     assert_eq!(run_on(&fixed, &record, &RunOptions::default()).unwrap().verdict, RunVerdict::Ok);
 }
 
@@ -80,11 +84,14 @@ fn shrinking_aims_at_the_earliest_violation_and_its_record_keeps_all_checkers() 
 
 #[test]
 fn a_record_has_no_defaults_and_does_not_rely_on_the_builder() {
-    let record = shrunk(&workers(true)).scenario;
+    let record = shrunk(&workers(true)).record;
     let text = record.to_json();
     assert!(!text.contains("clock") && !text.contains("expect"), "{text}");
 
     let edited = workers(true).set("cluster.nodes=3").set("duration=9s");
     let reread = parse(&edited, &text).unwrap();
-    assert_eq!((reread.cluster, reread.duration), (record.cluster, record.duration));
+    assert_eq!(
+        (reread.cluster, reread.duration),
+        (record.scenario.cluster, record.scenario.duration)
+    );
 }

@@ -12,6 +12,7 @@ use elara_base::system::{Description, NodeKind};
 use elara_base::words::with_thousands_separators;
 use elara_checkers::Property;
 use elara_checkers::registry::{AppliesTo, RegistryEntry, checkers};
+use elara_scenario::ScenarioFile;
 use elara_workloads::WORKLOADS;
 use expect_test::expect_file;
 use serde_json::{Value, json};
@@ -228,7 +229,7 @@ fn every_scenario_snippet_parses() {
             }
 
             let bytes = scenario.to_string().into_bytes();
-            let read = Scenario::parse_with(&[any_description().into()], "block", &bytes, &[]);
+            let read = ScenarioFile::parse(&[any_description().into()], "block", &bytes, &[]);
             read.unwrap_or_else(|error| panic!("{}: {piece}\n{error}", path.display()));
             count += 1;
         }

@@ -217,11 +217,11 @@ fn only_the_overrides_of_the_c_library_are_unsafe() {
 /// A paired run must show why each pattern is needed.
 #[test]
 fn every_pattern_with_a_file_is_switched_off_in_a_shipped_scenario() {
-    let scenarios: Vec<_> = support::shipped().iter().map(|file| support::load(file)).collect();
+    let files: Vec<_> = support::shipped().iter().map(|file| support::load_file(file)).collect();
     let mut problems = Vec::new();
     for pattern in PATTERNS.iter().filter(|pattern| !pattern.source.is_empty()) {
         let name = pattern.name;
-        let mut pairs = scenarios.iter().flat_map(|scenario| &scenario.ablations);
+        let mut pairs = files.iter().flat_map(|file| &file.annotations.ablations);
         let is_paired = pairs.any(|pair| pair.off == [name]);
         if !is_paired {
             problems.push(format!("{name}: switch it off in the `ablations` of a scenario"));

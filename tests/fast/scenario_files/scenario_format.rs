@@ -4,8 +4,8 @@
 use elara::book::SCENARIOS;
 use elara_base::primitives::file_system::FileSystem;
 use elara_base::system::{Description, NodeKind};
-use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
+use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::world::cluster::Topology;
 use serde_json::{Value, json};
 use support::schema::{self, complaint, objects, parse, schema};
@@ -13,9 +13,9 @@ use support::schema::{self, complaint, objects, parse, schema};
 #[test]
 fn every_shipped_scenario_parses_and_fits_the_schema_with_and_without_comments() {
     for (name, text) in SCENARIOS {
-        let scenario = parse(text).unwrap_or_else(|error| panic!("{name}: {error}"));
-        assert!(!scenario.about.is_empty(), "{name} says what it is about");
-        assert_eq!(parse(&scenario.to_json()).as_ref(), Ok(&scenario), "{name}");
+        let file = parse(text).unwrap_or_else(|error| panic!("{name}: {error}"));
+        assert!(!file.scenario.about.is_empty(), "{name} says what it is about");
+        assert_eq!(parse(&file.to_json()).as_ref(), Ok(&file), "{name}");
 
         let mut value: Value = serde_json::from_str(text).expect("it is JSON");
         assert_eq!(complaint(schema(), &value), None, "{name}");
@@ -27,7 +27,7 @@ fn every_shipped_scenario_parses_and_fits_the_schema_with_and_without_comments()
             let object = value.pointer_mut(path).expect("the path was found in it");
             object["$comment"] = comments[index % comments.len()].clone();
         }
-        assert_eq!(parse(&value.to_string()), Ok(scenario), "{name}");
+        assert_eq!(parse(&value.to_string()), Ok(file), "{name}");
         assert_eq!(complaint(schema(), &value), None, "{name}");
     }
 }
@@ -66,8 +66,8 @@ fn the_fault_examples_of_the_reference_parse() {
 
         // Only a system of your own has fault points and actions.
         let scenario =
-            Scenario::parse_with(&[custom().into()], "s.json", text("points").as_bytes(), &[]);
-        let scenario = scenario.unwrap_or_else(|error| panic!("{}: {error}", form.name));
+            ScenarioFile::parse(&[custom().into()], "s.json", text("points").as_bytes(), &[]);
+        let scenario = scenario.unwrap_or_else(|error| panic!("{}: {error}", form.name)).scenario;
         assert_eq!(scenario.faults[0].fault.kind().name(), form.name);
 
         let value = serde_json::from_str(&text("raft-kv")).expect("it is JSON");
@@ -104,8 +104,10 @@ fn a_disk_has_the_file_system_of_its_system_and_the_tearing_of_its_file_system()
             r#"{{"elara": 1, "name": "a", "duration": "1s", "system": {{"kind": "linux"}},
                 "cluster": {{"nodes": 1}}{keys}}}"#
         );
-        let disk =
-            Scenario::parse_with(&[linux().into()], "a.json", text.as_bytes(), &[]).unwrap().disk;
+        let disk = ScenarioFile::parse(&[linux().into()], "a.json", text.as_bytes(), &[])
+            .unwrap()
+            .scenario
+            .disk;
         (disk.file_system, !disk.tearing.is_never())
     };
 
@@ -123,7 +125,7 @@ fn a_new_scenario_in_code_has_the_defaults_of_a_file() {
         r#""system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 } }"#
     );
     let in_code = Scenario::new("short", SystemChoice::named("raft-kv"), Topology::of_size(3));
-    assert_eq!(parse(text), Ok(in_code));
+    assert_eq!(parse(text), Ok(in_code.into()));
 }
 
 fn with_changes(changes: &[&str]) -> Result<Scenario, String> {

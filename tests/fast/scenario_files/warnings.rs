@@ -2,7 +2,7 @@
 
 use elara::book::SCENARIOS;
 use elara_run::warnings::warnings;
-use elara_scenario::Scenario;
+use elara_scenario::ScenarioFile;
 use expect_test::expect_file;
 
 /// A scenario without such settings.
@@ -20,10 +20,11 @@ const SENSIBLE: &str = r#"{
 fn warnings_of(set: &[&str]) -> Vec<String> {
     let text = SENSIBLE.as_bytes();
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    let scenario = Scenario::parse("s.json", text, &set).unwrap_or_else(|error| panic!("{error}"));
+    let scenario =
+        support::parse_file("s.json", text, &set).unwrap_or_else(|error| panic!("{error}"));
 
     let with_position = |warning: elara_run::warnings::Warning| {
-        let located = Scenario::locate("s.json", text, &set, &warning.paths, &warning.message);
+        let located = ScenarioFile::locate("s.json", text, &set, &warning.paths, &warning.message);
         located.expect("it was read before").to_string()
     };
     warnings(&scenario).into_iter().map(with_position).collect()
@@ -33,7 +34,7 @@ fn warnings_of(set: &[&str]) -> Vec<String> {
 fn no_shipped_scenario_has_a_warning() {
     let mut found = Vec::new();
     for (name, text) in SCENARIOS {
-        let scenario = Scenario::parse(name, text.as_bytes(), &[]);
+        let scenario = support::parse_file(name, text.as_bytes(), &[]);
         // Programs in any language are systems on Linux only.
         let Ok(scenario) = scenario else { continue };
         found.extend(warnings(&scenario).into_iter().map(|warning| format!("{name}: {warning:?}")));

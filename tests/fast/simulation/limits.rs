@@ -144,7 +144,10 @@ fn an_interrupted_failure_is_replayed_up_to_the_same_event() {
     assert!(run.was_stopped_by(StopCause::Interrupted));
 
     let record = failure_scenario(&scenario, &run).expect("it has failed");
-    assert_eq!(run_on(&system, &record, &options).expect("it can be run").digest, run.digest);
+    assert_eq!(
+        run_on(&system, &record.scenario, &options).expect("it can be run").digest,
+        run.digest
+    );
 }
 
 #[test]

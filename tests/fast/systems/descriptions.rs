@@ -20,8 +20,8 @@ use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
 use elara_run::systems::System;
-use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
+use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{ConcreteFault, ScheduledFault, Target};
@@ -298,7 +298,8 @@ fn read(part: &str, by: &str) -> Result<Scenario, String> {
         "without": [], "coverage": [], "faults": [] }"#;
     assert!(text.contains(part));
     let text = text.replace(part, by);
-    Scenario::parse_with(&[register_description().into()], "r.json", text.as_bytes(), &[])
+    ScenarioFile::parse(&[register_description().into()], "r.json", text.as_bytes(), &[])
+        .map(|file| file.scenario)
         .map_err(|error| error.to_string())
 }
 
@@ -310,13 +311,8 @@ fn a_scenario_sets_custom_options_and_ablations() {
 
     let naive = read(r#""without": []"#, r#""without": ["primary"]"#).expect("it is valid");
     assert_eq!(
-        Scenario::parse_with(
-            &[register_description().into()],
-            "r",
-            naive.to_json().as_bytes(),
-            &[]
-        ),
-        Ok(naive.clone())
+        ScenarioFile::parse(&[register_description().into()], "r", naive.to_json().as_bytes(), &[]),
+        Ok(naive.clone().into())
     );
 
     let report = run(&register(), &naive);
@@ -408,7 +404,7 @@ fn a_custom_function_cannot_have_the_name_of_a_built_in_one() {
                 "cluster": {{ "nodes": 1 }},
                 "workload": {{ "clients": [{{ "count": 1 }}], {workload} }} }}"#
         );
-        Scenario::parse_with(&[system], "n.json", text.as_bytes(), &[])
+        ScenarioFile::parse(&[system], "n.json", text.as_bytes(), &[])
     };
     for (system, names, is_taken) in [
         (declared(), &["transfer", "send", "append", "run", "items"][..], true),

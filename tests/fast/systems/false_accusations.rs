@@ -10,7 +10,7 @@ use elara_base::trace::Event;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::warnings::warnings;
-use elara_scenario::{Scenario, ScenarioError};
+use elara_scenario::{Scenario, ScenarioError, ScenarioFile};
 
 fn parse(system: &str, set: &[&str]) -> Result<Scenario, ScenarioError> {
     let text = format!(
@@ -28,7 +28,10 @@ fn parse(system: &str, set: &[&str]) -> Result<Scenario, ScenarioError> {
 fn run(system: &str, set: &[&str]) -> (Vec<String>, RunReport) {
     let scenario = parse(system, set).unwrap_or_else(|error| panic!("{error}"));
     let options = RunOptions { keep_history: true, ..RunOptions::default() };
-    let warnings = warnings(&scenario).into_iter().map(|warning| warning.message).collect();
+    let warnings = warnings(&ScenarioFile::from(&scenario))
+        .into_iter()
+        .map(|warning| warning.message)
+        .collect();
     (warnings, elara_run::run(&scenario, &options).expect("it can be run"))
 }
 

@@ -3,6 +3,7 @@
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use elara_base::system::Description;
+use elara_scenario::ScenarioFile;
 use support::clusters::Described;
 
 fn register() -> Description {
@@ -63,7 +64,7 @@ fn run(defect: Defect, set: &[&str]) -> RunReport {
         "duration": "3s", "recovery": "20s" }"#;
 
     let set: Vec<_> = set.iter().map(ToString::to_string).collect();
-    let scenario = Scenario::parse_with(&[register().into()], "late", text, &set).unwrap();
+    let scenario = ScenarioFile::parse(&[register().into()], "late", text, &set).unwrap().scenario;
     run_on(&system, &scenario, &RunOptions::default()).unwrap()
 }
 

@@ -8,6 +8,7 @@ use support::clusters::Described;
 
 use elara_base::node::Message;
 use elara_base::system::Description;
+use elara_scenario::ScenarioFile;
 
 /// Admits a request every 100 ms. As a set or a job queue, it shows each value after a delay.
 #[derive(Default)]
@@ -91,7 +92,7 @@ fn a_system_of_the_book_takes_only_the_workloads_that_it_serves() {
             "elara": 1, "name": "s", "system": { "kind": system }, "cluster": { "nodes": 3 },
             "workload": workload, "duration": "1s",
         });
-        support::schema::parse(&scenario.to_string())
+        support::schema::parse(&scenario.to_string()).map(|file| file.scenario)
     };
 
     for (system, workload) in [
@@ -126,7 +127,8 @@ mod of_servers {
             .map(|system| system.description().clone())
             .collect();
         let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
-        let scenario = Scenario::parse_with(&known, "s", text.as_bytes(), &changes);
+        let scenario =
+            ScenarioFile::parse(&known, "s", text.as_bytes(), &changes).map(|file| file.scenario);
         scenario.inspect(|scenario| scenario.validate().unwrap()).map_err(|error| error.to_string())
     }
 

@@ -13,6 +13,7 @@ use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
+use elara_scenario::ScenarioFile;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Topology;
@@ -104,12 +105,13 @@ fn a_run_with_transactions_shrinks_to_those_that_it_needs() {
     };
 
     let shrunk = shrink(&system, &scenario, &options).expect("it fails");
-    let script = shrunk.scenario.workload.script.as_ref().expect("the operations are listed");
+    let script =
+        shrunk.record.scenario.workload.script.as_ref().expect("the operations are listed");
     assert!(script.len() <= 3, "{script:#?}");
 
-    let text = shrunk.scenario.to_json();
-    let again = Scenario::parse_with(&[lists().into()], "again", text.as_bytes(), &[]);
-    assert_eq!(again.expect(&text).workload.script.as_ref(), Some(script));
+    let text = shrunk.record.to_json();
+    let again = ScenarioFile::parse(&[lists().into()], "again", text.as_bytes(), &[]);
+    assert_eq!(again.expect(&text).scenario.workload.script.as_ref(), Some(script));
 }
 
 /// Never answers.

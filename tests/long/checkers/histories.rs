@@ -7,7 +7,7 @@ use elara_history_check::{Assumed, CheckReport, History, Objects, read, remarks_
 use elara_report::history::{edn, json_lines};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 
 /// A format of history files.
 #[derive(Clone, Copy, Debug)]
@@ -86,7 +86,7 @@ fn the_history_of_each_system_has_the_verdict_of_its_run() {
 
 /// Checks that a history has a violation exactly if a history checker found one in the run. It runs
 /// the scenario of each pattern without each list of `patterns_off`. Returns the violated models.
-fn violated_models(patterns_off: impl Fn(&Scenario) -> Vec<Vec<String>>) -> Vec<String> {
+fn violated_models(patterns_off: impl Fn(&ScenarioFile) -> Vec<Vec<String>>) -> Vec<String> {
     let checkers =
         ["linearizability", "bounded-staleness", "consistent-offsets", "strict-serializable"];
     // Parsing takes most of the time, so by default the formats take turns.
@@ -96,8 +96,9 @@ fn violated_models(patterns_off: impl Fn(&Scenario) -> Vec<Vec<String>>) -> Vec<
 
     let mut violated = Vec::new();
     for (file, &format) in files.zip(FORMATS.iter().cycle()) {
-        let scenario = support::load(&file);
-        for without in patterns_off(&scenario) {
+        let content = support::load_file(&file);
+        let scenario = content.scenario.clone();
+        for without in patterns_off(&content) {
             let run = run(&scenario, &without, scenario.seed);
             let report = if reads_both_formats { checked(&run) } else { checked_as(format, &run) };
             let is_visible = run.violations.iter().any(|found| {
@@ -124,8 +125,8 @@ fn with_its_pattern_no_history_has_a_violation() {
 
 #[test]
 fn the_history_of_each_ablation_has_the_verdict_of_its_run() {
-    let violated = violated_models(|scenario| {
-        scenario.ablations.iter().map(|pair| pair.off.clone()).collect()
+    let violated = violated_models(|file| {
+        file.annotations.ablations.iter().map(|pair| pair.off.clone()).collect()
     });
     for model in ["key-value", "bank"] {
         assert!(violated.iter().any(|name| name == model), "{model} is not among {violated:?}");

@@ -9,8 +9,8 @@ use elara_explore::testing::{ShrinkBudget, check_case};
 use elara_report::text::{Detail, Style};
 use elara_report::{self as report, junit};
 use elara_run::systems::shipped;
-use elara_scenario::Scenario;
-use elara_scenario::expectations::{Checks, Expectation, PairedRun};
+use elara_scenario::expectations::{Checks, PairedRun};
+use elara_scenario::{Scenario, ScenarioFile};
 use expect_test::expect_file;
 use serde_json::Value;
 
@@ -113,7 +113,8 @@ fn reports(scenario: &Scenario, checker: &str) -> Vec<String> {
         violates: vec![checker.to_owned()],
         within_seeds: scenario.seed,
     };
-    let paired = Scenario { without: Vec::new(), ablations: vec![pair], ..scenario.clone() };
+    let mut paired = ScenarioFile::from(Scenario { without: Vec::new(), ..scenario.clone() });
+    paired.annotations.ablations = vec![pair];
     let rows = ablate(system, &paired, &AblateOptions { seeds: 1, ..AblateOptions::default() });
     let ablated = AblationReport { rows: rows.expect("it runs"), ..AblationReport::default() };
     assert!(ablated.rows[0].off_result.is_some(), "{}", scenario.name);
@@ -133,9 +134,8 @@ fn no_report_of_a_search_or_a_test_has_an_id() {
     let mut problems = Vec::new();
     let mut messages_with_ids = 0;
     for file in records() {
-        let mut scenario = support::load(&file);
-        let checker = scenario.failure.take().expect("it records a failure").id.checker;
-        scenario.expect = Expectation::Ok;
+        let ScenarioFile { scenario, annotations } = support::load_file(&file);
+        let checker = annotations.failure.expect("it records a failure").id.checker;
 
         // With all checkers on, the reports also name the first broken rule.
         let all = Scenario { checks: Checks::default(), ..scenario.clone() };

@@ -1,5 +1,6 @@
 //! The commands that go through much of what elara ships: `new`, `list` and `ablate`.
 
+use elara_scenario::ScenarioFile;
 use std::fs;
 
 use serde_json::Value;
@@ -12,14 +13,15 @@ use support::{schema, stderr};
 fn a_new_scenario_passes_and_fails_without_each_pattern() {
     let place = TestFolder::new();
     place.elara("new first");
-    let scenario = schema::parse(&place.read("first.json")).expect("it is valid");
+    let ScenarioFile { scenario, annotations } =
+        schema::parse(&place.read("first.json")).expect("it is valid");
     for seed in effort::seeds(2, 50) {
         let report = support::run(&scenario, seed, &[]);
         assert!(report.as_expected, "{}", support::shown("first.json", &report));
     }
 
-    assert!(!scenario.ablations.is_empty());
-    for ablation in &scenario.ablations {
+    assert!(!annotations.ablations.is_empty());
+    for ablation in &annotations.ablations {
         let is_caught = (1..=ablation.within_seeds).any(|seed| {
             let report = support::run(&scenario, seed, &ablation.off);
             report.violations.iter().any(|found| ablation.violates.contains(&found.checker))

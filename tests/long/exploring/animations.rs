@@ -298,11 +298,15 @@ fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red(
         .iter()
         .filter(|(name, _)| name.starts_with("without/") || name.contains("short-split-brain"));
     for (file, _) in lessons {
-        let off = support::load(&format!("scenarios/{file}.json"));
-        let on = Scenario { without: Vec::new(), expect: Expectation::Ok, ..off.clone() };
-        let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-        let runs = [&on, &off].map(|scenario| run(scenario, &options).expect("it runs"));
-        let explanations = side_by_side([(&on, &runs[0]), (&off, &runs[1])]);
+        let off = support::load_file(&format!("scenarios/{file}.json"));
+        let mut on = off.clone();
+        on.scenario.without.clear();
+        on.annotations.expect = Expectation::Ok;
+        let runs = [&on, &off].map(|file| {
+            let options = RunOptions { keep_trace: true, ..RunOptions::of_file(file) };
+            run(&file.scenario, &options).expect("it runs")
+        });
+        let explanations = side_by_side([(&on.scenario, &runs[0]), (&off.scenario, &runs[1])]);
 
         for (run, explanation) in runs.iter().zip(&explanations) {
             let scene = Scene {
@@ -334,8 +338,9 @@ fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red(
                 }
             }
 
-            let is_lesson_of_the_book =
-                elara_patterns::PATTERNS[..30].iter().any(|pattern| off.without == [pattern.name]);
+            let is_lesson_of_the_book = elara_patterns::PATTERNS[..30]
+                .iter()
+                .any(|pattern| off.scenario.without == [pattern.name]);
             if has_red != (run.verdict == RunVerdict::Violation)
                 && (has_red || is_lesson_of_the_book)
             {

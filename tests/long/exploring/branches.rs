@@ -12,7 +12,7 @@ use elara_report::animation::Animation;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 
 const ACTIONS_MAX: u64 = 5;
 /// The number of variants of [`Action`].
@@ -36,12 +36,13 @@ struct Visit {
 
 impl Visit {
     fn with_pattern(file: &str) -> Self {
-        let scenario = support::load(file).set("without=[]").expect("it is valid");
+        let scenario = support::load_file(file).set("without=[]").expect("it is valid");
         Self::of(scenario, file.to_owned())
     }
 
-    fn of(scenario: Scenario, path: String) -> Self {
-        let options = RunOptions { keep_trace: true, ..RunOptions::default() };
+    fn of(file: ScenarioFile, path: String) -> Self {
+        let options = RunOptions { keep_trace: true, ..RunOptions::of_file(&file) };
+        let scenario = file.scenario;
         let run = elara_run::run(&scenario, &options).unwrap_or_else(|why| panic!("{path}: {why}"));
         let animation = Animation::of(
             &run,
@@ -135,8 +136,8 @@ impl Visit {
         ]
     }
 
-    fn branch(&self, at: Instant, action: &Action) -> Result<Scenario, String> {
-        branch(&self.scenario, &self.run, at, action)
+    fn branch(&self, at: Instant, action: &Action) -> Result<ScenarioFile, String> {
+        branch(&self.run.file_of(self.scenario.clone()), &self.run, at, action)
     }
 
     /// Takes an action, writes the resulting scenario as JSON, parses and runs it, and checks the
@@ -145,10 +146,10 @@ impl Visit {
         let path = format!("{}, {action:?} at {} ns", self.path, at.as_nanos());
         let edited = self.branch(at, action);
         let file = edited.unwrap_or_else(|why| panic!("{path}: {why}")).to_json();
-        let next = Self::of(Scenario::parse(&path, file.as_bytes(), &[]).expect(&path), path);
+        let next = Self::of(support::parse_file(&path, file.as_bytes(), &[]).expect(&path), path);
 
         let Self { run, animation, path, .. } = &next;
-        let taken = *next.scenario.branches.last().expect("it has the action");
+        let taken = *next.run.overview.annotations.branches.last().expect("it has the action");
         assert!(taken == at || (self.scenario.fault_window().to < taken && taken < at), "{path}");
         let at = taken;
 
@@ -157,7 +158,7 @@ impl Visit {
             events.chain([None])
         });
         assert_eq!(before.zip(after).find(|(old, new)| old != new), None, "{path}");
-        if self.animation.is_lesson && self.scenario.branches.is_empty() {
+        if self.animation.is_lesson && self.run.overview.annotations.branches.is_empty() {
             assert_eq!(self.captions_before(at), next.captions_before(at), "{path}");
         }
         assert!(animation.frames.last().is_some_and(|last| last.ns > at.as_nanos()), "{path}");
@@ -234,7 +235,7 @@ fn visit_at_random(lesson: &Visit, seed: u64, actions_max: u64) {
     for _ in 0..=random.below(actions_max) {
         let visit = latest.as_ref().unwrap_or(lesson);
         // Most visitors go on from their last action. Some rewind.
-        let last = match visit.scenario.branches.last() {
+        let last = match visit.run.overview.annotations.branches.last() {
             Some(last) if random.below(5) > 0 => Some(last),
             _ => None,
         };
@@ -265,7 +266,11 @@ fn random_sequences_of_actions_keep_the_past_and_break_nothing() {
 fn actions_keep_the_past_without_the_pattern_too() {
     let actions_max = effort::sample_size(1, ACTIONS_MAX);
     check_all((0..).zip(lessons()), |(seed, file)| {
-        visit_at_random(&Visit::of(support::load(&file), file + " (off)"), seed, actions_max);
+        visit_at_random(
+            &Visit::of(support::load(&file).into(), file + " (off)"),
+            seed,
+            actions_max,
+        );
     });
 }
 
@@ -284,7 +289,7 @@ fn a_crash_of_the_leader_shows_a_failover_and_the_lessons_own_crash_is_gone() {
 fn a_write_succeeds_only_on_a_side_with_a_majority_and_the_caption_says_why() {
     let lesson = Visit::with_pattern("scenarios/lessons/west-coast.json");
     let after = |visit: &Visit, action| {
-        let last = visit.scenario.branches.last().expect("it has an action");
+        let last = visit.run.overview.annotations.branches.last().expect("it has an action");
         visit.act(Instant::from_nanos(last.as_nanos() + 1_000_000), &action)
     };
     let assert_captions_have = |visit: &Visit, parts: &[&str]| {
@@ -327,7 +332,7 @@ fn healing_one_link_of_a_partition_leaves_the_others_cut() {
 #[test]
 fn a_lost_update_stays_lost_and_a_read_of_the_cart_shows_it() {
     let file = "scenarios/lessons/version-vector.json";
-    let lesson = Visit::of(support::load(file), file.into());
+    let lesson = Visit::of(support::load(file).into(), file.into());
     let end = lesson.time(lesson.animation.frames.len() - 1);
     let read = lesson.act(end, &Action::Read("n1".into()));
     assert_eq!(read.run.verdict, RunVerdict::Violation);
@@ -339,7 +344,7 @@ fn a_transaction_is_sent_with_new_values() {
     let file = "scenarios/lessons/two-phase-commit.json";
     let script = r#"[{ "client": 0, "at": "1s", "do": "txn", "value": [["append", 1, 1]] }]"#;
     let scenario = Visit::with_pattern(file).scenario.set(&format!("workload.script={script}"));
-    let visit = Visit::of(scenario.expect("it is valid"), file.into());
+    let visit = Visit::of(scenario.expect("it is valid").into(), file.into());
     visit.act(Instant::from_nanos(1_100_000_000), &Action::Write("n1".into()));
 }
 
@@ -347,7 +352,10 @@ fn a_transaction_is_sent_with_new_values() {
 fn an_action_in_the_recovery_phase_is_taken_at_its_beginning() {
     let visit = Visit::with_pattern("scenarios/lessons/write-ahead-log.json");
     let branch = visit.branch(visit.run.final_reads_from(), &Action::PullPlug).unwrap();
-    assert_eq!(branch.branches[0].since(visit.scenario.fault_window().to).as_nanos(), 1);
+    assert_eq!(
+        branch.annotations.branches[0].since(visit.scenario.fault_window().to).as_nanos(),
+        1
+    );
 }
 
 #[test]
@@ -355,7 +363,7 @@ fn a_checker_that_the_scenario_names_still_runs_after_an_action() {
     let file = "scenarios/lessons/replicated-log.json";
     let checks = r#"checks={ "only": ["sequential-consistency"] }"#;
     let scenario = Visit::with_pattern(file).scenario.set(checks).expect("it is valid");
-    let visit = Visit::of(scenario, file.into());
+    let visit = Visit::of(scenario.into(), file.into());
     let crashed = visit.act(visit.time(0), &Action::Crash("n1".into()));
     assert!(crashed.run.held.iter().any(|checker| checker == "sequential-consistency"));
 }

@@ -46,10 +46,10 @@ fn without_the_write_ahead_log_its_sync_is_missing_and_each_record_replays() {
     );
 
     for (_, record) in records {
-        let run = support::run(&record, record.seed, &[]);
+        let run = support::run_file(&record, record.scenario.seed, &[]);
         assert_eq!(
             (run.verdict, Some(run.digest)),
-            (RunVerdict::Violation, record.failure.map(|failure| failure.digest))
+            (RunVerdict::Violation, record.annotations.failure.map(|failure| failure.digest))
         );
     }
 }

@@ -191,10 +191,11 @@ fn an_explanation_keeps_the_order_of_a_node_and_blames_no_deposed_leader_for_an_
 
 /// The problem of the explanation of the failure without a pattern, if it has one.
 fn explanation_problem(pattern: &str, causes: &[&str]) -> Option<String> {
-    let scenario = support::load(&format!("scenarios/without/{pattern}.json"));
+    let record = support::load_file(&format!("scenarios/without/{pattern}.json"));
+    let scenario = &record.scenario;
     let system = shipped(&scenario.system).expect("it comes with elara");
-    let checker = &scenario.failure.as_ref().expect("it records a failure").id.checker;
-    let explanation = explain(system, &scenario, checker).expect("it fails").explanation;
+    let checker = &record.annotations.failure.as_ref().expect("it records a failure").id.checker;
+    let explanation = explain(system, &record, checker).expect("it fails").explanation;
     let text = explanation.lines().join("\n");
 
     let is_short = SHORT_SYSTEMS.contains(&scenario.system.description.name);

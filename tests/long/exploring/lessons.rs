@@ -5,32 +5,32 @@ use elara_report::animation::Animation;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
 use elara_run::report::RunVerdict;
-use elara_scenario::Scenario;
+use elara_scenario::ScenarioFile;
 
 /// A longer caption has more than one idea.
 const CAPTION_MAX: usize = 200;
 
-fn lesson(name: &str) -> Scenario {
-    support::load(&format!("scenarios/lessons/{name}.json"))
+fn lesson(name: &str) -> ScenarioFile {
+    support::load_file(&format!("scenarios/lessons/{name}.json"))
 }
 
-fn animation(scenario: &Scenario, options: RunOptions) -> Animation {
-    let options = RunOptions { keep_trace: true, ..options };
-    let run = elara_run::run(scenario, &options).expect("it runs");
+fn animation(file: &ScenarioFile, options: RunOptions) -> Animation {
+    let options = RunOptions { keep_trace: true, annotations: file.annotations.clone(), ..options };
+    let run = elara_run::run(&file.scenario, &options).expect("it runs");
     Animation::of(&run, &Scene::outline(&run, None))
 }
 
 #[test]
 fn each_pattern_of_the_book_has_a_lesson() {
     for pattern in &elara_patterns::PATTERNS[..30] {
-        assert!(lesson(pattern.name).lesson.is_some(), "{}", pattern.name);
+        assert!(lesson(pattern.name).annotations.lesson.is_some(), "{}", pattern.name);
     }
 }
 
 #[test]
 fn the_captions_of_each_lesson_fit_both_runs() {
     for name in support::shipped().iter().filter(|file| file.starts_with("scenarios/lessons/")) {
-        let off = support::load(name);
+        let off = support::load_file(name);
         let on = off.set("without=[]").expect("it is valid");
         for (scenario, verdict) in [(on, RunVerdict::Ok), (off, RunVerdict::Violation)] {
             let animation = animation(&scenario, RunOptions::default());
@@ -103,7 +103,7 @@ fn a_changed_run_does_not_show_the_captions_of_the_lesson() {
     let changed = scenario.set("network.loss=0.000001").expect("it is valid");
     assert!(!animation(&changed, RunOptions::default()).is_lesson);
 
-    let seed = RunOptions { seed: Some(scenario.seed + 1), ..RunOptions::default() };
+    let seed = RunOptions { seed: Some(scenario.scenario.seed + 1), ..RunOptions::default() };
     let without = RunOptions { without: vec!["read-index".into()], ..RunOptions::default() };
     for options in [seed, without] {
         assert!(!animation(&scenario, options).is_lesson);
@@ -112,8 +112,9 @@ fn a_changed_run_does_not_show_the_captions_of_the_lesson() {
 
 #[test]
 fn a_step_without_its_event_is_named() {
-    let animation =
-        animation(&Scenario { faults: Vec::new(), ..lesson("heartbeat") }, RunOptions::default());
+    let mut calm = lesson("heartbeat");
+    calm.scenario.faults.clear();
+    let animation = animation(&calm, RunOptions::default());
     let first = &animation.captions[0].text;
     assert!(
         !animation.is_lesson && first.contains("does not fit this run: no event has {"),
@@ -151,8 +152,8 @@ fn a_replay_with_another_seed_has_the_animation_of_its_run() {
 #[test]
 fn a_fault_that_is_moved_before_the_lesson_is_shown() {
     let moved = lesson("heartbeat").set("faults[0].at=710ms").expect("it is valid");
-    let run = elara_run::run(&moved, &RunOptions::default()).expect("it runs");
-    assert_eq!(run.overview.lesson.map(|lesson| lesson.from.as_millis()), Some(710));
+    let run = elara_run::run(&moved.scenario, &RunOptions::of_file(&moved)).expect("it runs");
+    assert_eq!(run.overview.annotations.lesson.map(|lesson| lesson.from.as_millis()), Some(710));
 }
 
 #[test]

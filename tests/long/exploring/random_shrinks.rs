@@ -22,8 +22,8 @@ fn shrunk(scenario: &Scenario, checker: &str, runs_max: u64) -> Shrunk {
 }
 
 /// The reason why a shrunk run is not a valid counterexample, if there is one.
-fn flaw(original: &Scenario, Shrunk { scenario, checker, .. }: &Shrunk) -> Option<&'static str> {
-    let record = Scenario::parse("record", scenario.to_json().as_bytes(), &[]).unwrap();
+fn flaw(original: &Scenario, Shrunk { record, checker, .. }: &Shrunk) -> Option<&'static str> {
+    let record = Scenario::parse("record", record.to_json().as_bytes(), &[]).unwrap();
     let longer_recovery = Scenario { recovery: 2 * original.recovery, ..record.clone() };
     let correct = Scenario { without: Vec::new(), ..record.clone() };
 
@@ -91,6 +91,6 @@ fn no_read_of_a_shrunk_run_returns_the_update_that_it_calls_lost() {
             "{explanation}"
         );
         assert_eq!(flaw(&scenario, &shrunk), None);
-        assert_eq!(shrunk.scenario.system, scenario.system, "it needs no lower limit");
+        assert_eq!(shrunk.record.scenario.system, scenario.system, "it needs no lower limit");
     }
 }

@@ -167,13 +167,13 @@ fn shrunk(system: &dyn System, scenario: &Scenario) -> Shrunk {
 
 /// Checks that the record alone reproduces the run.
 fn assert_replays(system: &dyn System, shrunk: &Shrunk) {
-    let text = shrunk.scenario.to_json();
+    let text = shrunk.record.to_json();
     let read =
-        Scenario::parse("record.json", text.as_bytes(), &[]).expect("a record is a scenario");
-    assert_eq!(read, shrunk.scenario);
+        support::parse_file("record.json", text.as_bytes(), &[]).expect("a record is a scenario");
+    assert_eq!(read, shrunk.record);
 
-    let report = run_on(system, &read, &RunOptions::default()).expect("it runs");
-    let failure = read.failure.expect("it is a record");
+    let report = run_on(system, &read.scenario, &RunOptions::of_file(&read)).expect("it runs");
+    let failure = read.annotations.failure.expect("it is a record");
     assert!(report.violation_of(&failure.id).is_some());
     assert_eq!((report.verdict, report.digest), (RunVerdict::Violation, failure.digest));
 }
@@ -182,11 +182,16 @@ fn assert_replays(system: &dyn System, shrunk: &Shrunk) {
 fn shrinking_leaves_exactly_what_a_planted_failure_needs() {
     let shrunk = shrunk(&planted_system(), &busy_scenario());
 
-    let kinds: Vec<&str> =
-        shrunk.scenario.faults.iter().map(|scheduled| scheduled.fault.kind().name()).collect();
+    let kinds: Vec<&str> = shrunk
+        .record
+        .scenario
+        .faults
+        .iter()
+        .map(|scheduled| scheduled.fault.kind().name())
+        .collect();
     assert!(matches!(kinds[..], ["crash", "pause"] | ["pause", "crash"]), "{kinds:?}");
 
-    let script = shrunk.scenario.workload.script.as_ref().expect("it is explicit");
+    let script = shrunk.record.scenario.workload.script.as_ref().expect("it is explicit");
     let mut operations: Vec<String> = script
         .iter()
         .map(|entry| match &*entry.operation.function {
@@ -201,7 +206,7 @@ fn shrinking_leaves_exactly_what_a_planted_failure_needs() {
     assert!(shrunk.before.operations > 100, "{}", shrunk.before.operations);
     assert_eq!((shrunk.after.operations, shrunk.after.clients, shrunk.after.nodes), (3, 1, 3));
     assert!(shrunk.complete && shrunk.after.virtual_ns < shrunk.before.virtual_ns / 4);
-    assert_eq!(shrunk.scenario.network.link.loss, Probability::NEVER);
+    assert_eq!(shrunk.record.scenario.network.link.loss, Probability::NEVER);
     assert_replays(&planted_system(), &shrunk);
 }
 
@@ -209,7 +214,7 @@ fn shrinking_leaves_exactly_what_a_planted_failure_needs() {
 fn a_search_that_was_stopped_early_counts_the_operations_that_are_left() {
     let shrunk = shrunk_with(&planted_system(), &busy_scenario(), (1, 1))
         .unwrap_or_else(|error| panic!("{error}"));
-    assert!(!shrunk.complete && shrunk.scenario.workload.script.is_none());
+    assert!(!shrunk.complete && shrunk.record.scenario.workload.script.is_none());
     assert!(shrunk.after.operations > 3, "{}", shrunk.after.operations);
     assert_eq!(shrunk.after.operations, shrunk.report.invoked().count());
 }
@@ -345,18 +350,18 @@ fn every_remaining_fault_and_operation_is_needed() {
         let report = run_on(system, scenario, &RunOptions::default()).expect("it runs");
         report.violations.iter().any(|found| found.checker == shrunk.checker && !found.is_excused())
     };
-    assert!(fails(&shrunk.scenario) && !shrunk.scenario.faults.is_empty());
+    assert!(fails(&shrunk.record.scenario) && !shrunk.record.scenario.faults.is_empty());
 
-    for index in 0..shrunk.scenario.faults.len() {
-        let mut without = shrunk.scenario.clone();
+    for index in 0..shrunk.record.scenario.faults.len() {
+        let mut without = shrunk.record.scenario.clone();
         without.faults.remove(index);
         assert!(!fails(&without), "fault {index} can go");
     }
 
-    let script = shrunk.scenario.workload.script.clone().expect("it is explicit");
+    let script = shrunk.record.scenario.workload.script.clone().expect("it is explicit");
     assert!(!script.is_empty());
     for index in 0..script.len() {
-        let mut without = shrunk.scenario.clone();
+        let mut without = shrunk.record.scenario.clone();
         without.workload.script.as_mut().expect("as before").remove(index);
         assert!(!fails(&without), "operation {index} can go");
     }
@@ -364,7 +369,7 @@ fn every_remaining_fault_and_operation_is_needed() {
 
 #[test]
 fn the_result_does_not_depend_on_the_number_of_threads() {
-    let result = |shrunk: Shrunk| (shrunk.scenario.to_json(), shrunk.runs, shrunk.explanation);
+    let result = |shrunk: Shrunk| (shrunk.record.to_json(), shrunk.runs, shrunk.explanation);
     let results = [1, 2, 3].map(|jobs| {
         result(shrunk_with(&planted_system(), &busy_scenario(), (jobs, 20_000)).expect("it fails"))
     });
@@ -438,9 +443,13 @@ fn assert_shrinks_to_a_few_faults_and_operations(file: &str, off: &str) {
 
     let size = shrunk.after;
     assert!(size.faults <= 5 && size.operations <= 12 && shrunk.complete, "{file}: {size:?}");
-    let named = shrunk.scenario.about.contains(&format!("Without {off}: "));
-    assert!(named || scenario.without.len() > 1, "{}", shrunk.scenario.about);
-    assert!(shrunk.scenario.about.starts_with("Violation: "), "{}", shrunk.scenario.about);
+    let named = shrunk.record.scenario.about.contains(&format!("Without {off}: "));
+    assert!(named || scenario.without.len() > 1, "{}", shrunk.record.scenario.about);
+    assert!(
+        shrunk.record.scenario.about.starts_with("Violation: "),
+        "{}",
+        shrunk.record.scenario.about
+    );
     assert_replays(system, &shrunk);
 }
 

@@ -12,6 +12,7 @@ use elara_base::system::Description;
 use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
 use elara_run::options::RunOptions;
 use elara_run::run_on;
+use elara_scenario::ScenarioFile;
 use support::clusters::Described;
 
 /// When and where a value was written. `None`, for a key that was never written, is the earliest.
@@ -197,8 +198,9 @@ fn scenario(system: &dyn System, rest: &str) -> Scenario {
               "network": {{ "delay": {{ "uniform": ["0.5ms", "2ms"] }}, "loss": 0.001 }},
               {rest} }}"#
     );
-    Scenario::parse_with(slice::from_ref(system.description()), "it.json", text.as_bytes(), &[])
+    ScenarioFile::parse(slice::from_ref(system.description()), "it.json", text.as_bytes(), &[])
         .unwrap_or_else(|error| panic!("{error}"))
+        .scenario
 }
 
 fn violates(system: &dyn System, scenario: &Scenario, seed: u64, checker: &str) -> bool {
@@ -217,7 +219,7 @@ fn shrunk(system: &dyn System, scenario: &Scenario, checker: &str) -> Shrunk {
     assert!(before.operations > 100 && shrunk.complete, "{before:?}");
     assert!(after.faults <= 6 && after.operations <= 6, "{after:?}");
 
-    let again = run_on(system, &shrunk.scenario, &RunOptions::default()).expect("it runs");
+    let again = run_on(system, &shrunk.record.scenario, &RunOptions::default()).expect("it runs");
     assert!(again.violations.iter().any(|found| found.checker == checker));
     shrunk
 }
@@ -235,7 +237,7 @@ fn clocks_of_different_rates_need_time_and_two_writes() {
     let seed = (1..=50).find(|&seed| violates(&system, &scenario, seed, "linearizability"));
     scenario.seed = seed.expect("a later write gets an earlier stamp");
     let shrunk = shrunk(&system, &scenario, "linearizability");
-    assert_ne!(shrunk.scenario.clock.drift_ppm, (0, 0), "the rates are the cause");
+    assert_ne!(shrunk.record.scenario.clock.drift_ppm, (0, 0), "the rates are the cause");
 }
 
 #[test]

@@ -22,7 +22,7 @@ use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::run_on;
 use elara_run::systems::System;
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 use support::clusters::Described;
 use support::rule::Rule;
 
@@ -94,13 +94,13 @@ fn scenario() -> Scenario {
     }"#;
 
     // No run reaches the second coverage point, so it is not asked for in the runs themselves.
-    let read = Scenario::parse_with(
+    let read = ScenarioFile::parse(
         &[counters_description().into()],
         "counting.json",
         text.as_bytes(),
         &[],
     );
-    let mut scenario = read.expect("it is valid");
+    let mut scenario = read.expect("it is valid").scenario;
     scenario.coverage.pop();
     scenario
 }
@@ -272,8 +272,9 @@ fn the_record_of_a_failure_reproduces_its_run() {
     let fault = r#"nemesis=[{ "power-failure": "any", "every": "400ms", "restart": "50ms" }]"#;
     let text = scenario.to_json();
     let systems: &[Arc<Description>] = &[counters_description().into()];
-    scenario = Scenario::parse_with(systems, "random", text.as_bytes(), &[fault.into()])
-        .expect("it is valid");
+    scenario = ScenarioFile::parse(systems, "random", text.as_bytes(), &[fault.into()])
+        .expect("it is valid")
+        .scenario;
 
     let mut observer = SweepObserver {
         stop: &|| None,
@@ -285,11 +286,12 @@ fn the_record_of_a_failure_reproduces_its_run() {
 
     for (record, failure) in records.iter().zip(&report.failures) {
         let text = record.to_json();
-        let read = Scenario::parse_with(systems, "record.json", text.as_bytes(), &[])
-            .expect("it is a scenario");
+        let ScenarioFile { scenario: read, annotations } =
+            ScenarioFile::parse(systems, "record.json", text.as_bytes(), &[])
+                .expect("it is a scenario");
         assert!(read.nemesis.is_none() && read.faults.len() > 3, "the random faults are listed");
         let again = run_on(&counters(), &read, &RunOptions::default()).expect("it can be run");
-        let recorded = read.failure.expect("it is a record");
+        let recorded = annotations.failure.expect("it is a record");
         assert_eq!((&again.digest, &again.seed), (&recorded.digest, &failure.seed));
         assert_eq!(again.violations[0].failure_id(), recorded.id);
         assert_eq!(recorded.command, failure.replay);

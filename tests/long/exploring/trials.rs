@@ -181,7 +181,7 @@ fn shrinking_ends_at_an_error_in_any_run() {
     let step = effort::sample_size(23, 5);
     let text = assert_each_error_is_reported(step, |system| {
         match shrink(system, &scenario, &ShrinkOptions::default()) {
-            Ok(shrunk) => shrunk.scenario.to_json(),
+            Ok(shrunk) => shrunk.record.to_json(),
             Err(error) => error.to_string(),
         }
     });
@@ -194,7 +194,7 @@ fn shrinking_ends_at_an_error_in_a_run_that_is_no_candidate() {
     let scenario = failing_scenario().set("network.loss=0.000001").expect("it is valid");
     let options = ShrinkOptions { runs_max: 1, ..ShrinkOptions::default() };
     assert_each_error_is_reported(1, |system| match shrink(system, &scenario, &options) {
-        Ok(shrunk) => shrunk.scenario.to_json(),
+        Ok(shrunk) => shrunk.record.to_json(),
         Err(error) => error.to_string(),
     });
 }
@@ -203,9 +203,9 @@ fn shrinking_ends_at_an_error_in_a_run_that_is_no_candidate() {
 fn variations_end_at_an_error_in_any_run() {
     let record =
         shrink(&counters(), &failing_scenario(), &ShrinkOptions::default()).expect("it fails");
-    let failure = record.scenario.failure.as_ref().expect("it is a record");
+    let failure = record.record.annotations.failure.as_ref().expect("it is a record");
     let text = assert_each_error_is_reported(effort::sample_size(7, 1), |system| {
-        match search(system, &record.scenario, failure, &record.report, &|| false, &mut |_| {}) {
+        match search(system, &record.record, failure, &record.report, &|| false, &mut |_| {}) {
             Ok(found) => found.report.lines().join(" "),
             Err(error) => error.message,
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use elara_explanation::{Explanation, side_by_side};
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 use support::judge;
 
 /// The search for failing runs gives up after this many seeds for each one that is wanted.
@@ -93,8 +93,8 @@ impl Findings {
 fn check_ablations(is_selected: impl Fn(&str) -> bool) {
     let mut findings = Findings::default();
     for file in support::shipped().iter().filter(|file| is_selected(file)) {
-        let scenario = support::load(file);
-        for pair in &scenario.ablations {
+        let ScenarioFile { scenario, annotations } = support::load_file(file);
+        for pair in &annotations.ablations {
             let has_failed = findings.add(file, &pair.off);
             assert!(has_failed || is_swarm(file), "{file}: no run failed without {:?}", pair.off);
         }
@@ -125,7 +125,7 @@ fn the_explanations_of_all_other_ablations_are_true() {
 #[test]
 fn each_pattern_is_off_in_an_ablation_that_must_fail() {
     let files = support::shipped().into_iter().filter(|file| !is_swarm(file));
-    let pairs = files.flat_map(|file| support::load(&file).ablations);
+    let pairs = files.flat_map(|file| support::load_file(&file).annotations.ablations);
     let paired: BTreeSet<String> = pairs.flat_map(|pair| pair.off).collect();
 
     for system in elara_scenario::book::descriptions() {

@@ -7,7 +7,7 @@ use elara_base::trace::Stage;
 use elara_run::options::RunOptions;
 use elara_run::programs::programs;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_scenario::{Scenario, ScenarioError};
+use elara_scenario::{Scenario, ScenarioError, ScenarioFile};
 use serde_json::{Value, json};
 
 use crate::programs::servers::{commands, expect, folder};
@@ -24,7 +24,8 @@ pub fn parse(keys: &Value) -> Result<Scenario, ScenarioError> {
     }
 
     let known: Vec<_> = programs().into_iter().map(|system| system.description().clone()).collect();
-    Scenario::parse_with(&known, "s.json", scenario.to_string().as_bytes(), &[])
+    ScenarioFile::parse(&known, "s.json", scenario.to_string().as_bytes(), &[])
+        .map(|file| file.scenario)
 }
 
 #[track_caller]

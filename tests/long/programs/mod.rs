@@ -44,7 +44,7 @@ use elara_run::options::RunOptions;
 use elara_run::programs::programs;
 use elara_run::report::RunReport;
 use elara_run::run_on;
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 use support::needs;
 
 /// The option for a test that needs only the verdict of a run. Without room for a trace, elara
@@ -94,8 +94,8 @@ pub fn run(command: &str, workload: &str, set: &[&str]) -> RunReport {
 /// A valid scenario of programs or servers, with these values of `--set`.
 fn parse(text: &str, set: &[String]) -> Scenario {
     let known: Vec<_> = programs().into_iter().map(|system| system.description().clone()).collect();
-    let scenario = Scenario::parse_with(&known, "s.json", text.as_bytes(), set);
-    scenario.unwrap_or_else(|error| panic!("{error}"))
+    let scenario = ScenarioFile::parse(&known, "s.json", text.as_bytes(), set);
+    scenario.unwrap_or_else(|error| panic!("{error}")).scenario
 }
 
 /// Makes one run on this thread. The command line would repeat one that fails, to explain it.

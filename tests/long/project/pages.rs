@@ -9,7 +9,7 @@ use elara_cli::glossary::GLOSSARY;
 use elara_cli::patterns::{page, title};
 use elara_patterns::PATTERNS;
 use elara_run::systems::{self, System};
-use elara_scenario::Scenario;
+use elara_scenario::ScenarioFile;
 use elara_scenario::systems::default_value;
 
 const INTRODUCTION: &str = "\
@@ -54,7 +54,7 @@ const CODE_MARK: &str = "// The pattern:";
 
 /// The index and each pattern's page and picture, by their paths in `docs/`. `scenarios` are the
 /// shipped ones, with their names.
-pub fn documentation(scenarios: &[(String, Scenario)]) -> BTreeMap<String, String> {
+pub fn documentation(scenarios: &[(String, ScenarioFile)]) -> BTreeMap<String, String> {
     let systems = systems::all();
     let mut files = BTreeMap::new();
     let mut book = INTRODUCTION.to_owned();

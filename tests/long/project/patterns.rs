@@ -23,8 +23,8 @@ use elara_run::options::RunOptions;
 use elara_run::report::RunVerdict;
 use elara_run::run;
 use elara_run::systems::shipped;
-use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, RecordedFailure};
+use elara_scenario::{Annotations, Scenario, ScenarioFile};
 use expect_test::expect_file;
 
 use super::pages::documentation;
@@ -51,7 +51,7 @@ fn the_text_without_each_pattern_agrees_with_its_run() {
 
         let path = path(&format!("scenarios/{WITHOUT}/{}.json", pattern.name));
         let recorded = fs::read(&path).ok();
-        let recorded = recorded.and_then(|text| Scenario::parse(pattern.name, &text, &[]).ok());
+        let recorded = recorded.and_then(|text| support::parse_file(pattern.name, &text, &[]).ok());
         let current = recorded.as_ref().filter(|record| is_shrunk_from(record, &paired));
         // The search for a clearer run takes a minute for all patterns.
         let current =
@@ -95,7 +95,7 @@ fn the_text_without_each_pattern_agrees_with_its_run() {
 #[test]
 fn each_small_run_is_ok_with_its_pattern() {
     for (name, off) in scenarios_from_disk().iter().filter(|(name, _)| name.starts_with(WITHOUT)) {
-        let on = &Scenario { without: Vec::new(), expect: Expectation::Ok, ..off.clone() };
+        let on = &Scenario { without: Vec::new(), ..off.scenario.clone() };
         let report = run(on, &RunOptions::default()).expect("it runs");
         assert_eq!(report.verdict, RunVerdict::Ok, "{name}: {report}");
     }
@@ -149,9 +149,9 @@ fn assert_fresh(file: &str, text: &str) {
 }
 
 /// The shipped scenarios, read from their files. The binary has those of its last build.
-fn scenarios_from_disk() -> Vec<(String, Scenario)> {
+fn scenarios_from_disk() -> Vec<(String, ScenarioFile)> {
     let named = |(name, _): &(&str, _)| {
-        (name.to_string(), support::load(&format!("scenarios/{name}.json")))
+        (name.to_string(), support::load_file(&format!("scenarios/{name}.json")))
     };
     SCENARIOS.iter().map(named).collect()
 }
@@ -163,26 +163,26 @@ fn path(file: &str) -> PathBuf {
 /// The shipped scenarios that switch off only this pattern, each with only that paired run.
 /// Incidents are left out: they show how one product missed a pattern, and the lesson explains a
 /// different failure.
-fn paired(pattern: &str) -> Vec<(String, Scenario)> {
+fn paired(pattern: &str) -> Vec<(String, ScenarioFile)> {
     let named = |file: String| {
-        let mut scenario = support::load(&file);
-        scenario.ablations.retain(|pair| pair.off == [pattern]);
+        let mut content = support::load_file(&file);
+        content.annotations.ablations.retain(|pair| pair.off == [pattern]);
         let name = file.strip_prefix("scenarios/")?.strip_suffix(".json")?.to_owned();
-        (!scenario.ablations.is_empty() && !name.starts_with("incidents/"))
-            .then_some((name, scenario))
+        (!content.annotations.ablations.is_empty() && !name.starts_with("incidents/"))
+            .then_some((name, content))
     };
     support::shipped().into_iter().filter_map(named).collect()
 }
 
 /// Whether the record was shrunk from one of these scenarios. They may have been renamed since.
-fn is_shrunk_from(record: &Scenario, paired: &[(String, Scenario)]) -> bool {
-    let command = record.failure.as_ref().map_or("", |failure| &failure.command);
+fn is_shrunk_from(record: &ScenarioFile, paired: &[(String, ScenarioFile)]) -> bool {
+    let command = record.annotations.failure.as_ref().map_or("", |failure| &failure.command);
     paired.iter().any(|(name, _)| command.starts_with(&format!("elara run {name} ")))
 }
 
 /// Whether the record's failure harms a client, or no failure without the pattern does.
-fn is_clear(record: &Scenario, pattern: &str, paired: &[(String, Scenario)]) -> bool {
-    let failure = record.failure.as_ref().expect("it records a failure");
+fn is_clear(record: &ScenarioFile, pattern: &str, paired: &[(String, ScenarioFile)]) -> bool {
+    let failure = record.annotations.failure.as_ref().expect("it records a failure");
     let harms_client = |checker: &str| severity(checker) < Severity::NoAnswer;
     if harms_client(&failure.id.checker) {
         return true;
@@ -193,9 +193,9 @@ fn is_clear(record: &Scenario, pattern: &str, paired: &[(String, Scenario)]) -> 
 }
 
 /// The record as it would be written now; `None` if its run does not fail any more.
-fn explained_again(record: &Scenario) -> Option<Scenario> {
-    let failure = record.failure.as_ref().expect("it records a failure");
-    let system = shipped(&record.system).expect("it comes with elara");
+fn explained_again(record: &ScenarioFile) -> Option<ScenarioFile> {
+    let failure = record.annotations.failure.as_ref().expect("it records a failure");
+    let system = shipped(&record.scenario.system).expect("it comes with elara");
     let explained = explain(system, record, &failure.id.checker).ok()?;
 
     let found = explained
@@ -210,17 +210,20 @@ fn explained_again(record: &Scenario) -> Option<Scenario> {
     let settings = Some(record.settings_digest());
     let failure =
         RecordedFailure { id, digest: explained.report.digest, settings, ..failure.clone() };
-    Some(Scenario {
-        about: explanation.summary().join(" "),
-        failure: Some(failure),
-        ..record.clone()
-    })
+    let mut fresh = record.clone();
+    fresh.scenario.about = explanation.summary().join(" ");
+    fresh.annotations.failure = Some(failure);
+    Some(fresh)
 }
 
 /// The clearest failing run without the pattern: the first one in which a client loses a write, or
 /// else gets a wrong answer, or else the first that fails. With its scenario.
-fn clearest<'a>(pattern: &str, paired: &'a [(String, Scenario)]) -> (&'a Scenario, Failure) {
-    let failures = paired.iter().flat_map(|(name, scenario)| {
+fn clearest<'a>(
+    pattern: &str,
+    paired: &'a [(String, ScenarioFile)],
+) -> (&'a ScenarioFile, Failure) {
+    let failures = paired.iter().flat_map(|(name, file)| {
+        let scenario = &file.scenario;
         let options = SweepOptions {
             seeds: Seeds { from: 1, to: SEEDS_MAX },
             without: vec![pattern.to_owned()],
@@ -229,7 +232,7 @@ fn clearest<'a>(pattern: &str, paired: &'a [(String, Scenario)]) -> (&'a Scenari
         };
         let system = shipped(&scenario.system).expect("it comes with elara");
         let failures = sweep(system, scenario, &options).expect("it runs").failures;
-        failures.into_iter().map(move |failure| (scenario, failure))
+        failures.into_iter().map(move |failure| (file, failure))
     });
     let clearest = failures.min_by_key(|(_, failure)| severity(&failure.checker));
     clearest.unwrap_or_else(|| panic!("nothing breaks without {pattern}"))
@@ -237,15 +240,16 @@ fn clearest<'a>(pattern: &str, paired: &'a [(String, Scenario)]) -> (&'a Scenari
 
 /// Shrinks a failing run once for each checker that reports harm to a client or that the scenario
 /// names. Keeps a short result, if possible one that harms a client.
-fn shrink_to_record(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> Scenario {
+fn shrink_to_record(pattern: &str, (file, found): &(&ScenarioFile, Failure)) -> ScenarioFile {
+    let scenario = &file.scenario;
     let system = shipped(&scenario.system).expect("it comes with elara");
     let failing = Scenario {
         seed: found.seed,
         without: scenario.patterns_off_with(&[pattern.to_owned()]),
-        ..(*scenario).clone()
+        ..scenario.clone()
     };
 
-    let violates = scenario.ablations.iter().flat_map(|pair| &pair.violates);
+    let violates = file.annotations.ablations.iter().flat_map(|pair| &pair.violates);
     let found_by = [&found.checker].into_iter().chain(&found.also);
     let noticed = found_by.filter(|checker| severity(checker) < Severity::NoAnswer);
     let checkers: BTreeSet<&String> = noticed.chain(violates).collect();
@@ -275,18 +279,16 @@ fn shrink_to_record(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> 
 
     // If the failure needs load, the scenario that generates it says more than a list of
     // operations.
-    let script = shortest.scenario.workload.script.as_ref();
+    let script = shortest.record.scenario.workload.script.as_ref();
     let is_short = script.is_none_or(|script| script.len() <= OPERATIONS_MAX);
     let is_short = is_short && shortest.checker != "service-level";
-    let failure = shortest.scenario.failure.clone();
-    Scenario {
+    let scenario = Scenario {
         name: format!("without-{pattern}"),
-        expect: Expectation::Violation(shortest.checker),
         coverage: Vec::new(),
-        ablations: Vec::new(),
-        failure,
-        ..if is_short { shortest.scenario } else { failing }
-    }
+        ..if is_short { shortest.record.scenario } else { failing }
+    };
+    let expect = Expectation::Violation(shortest.checker);
+    ScenarioFile { scenario, annotations: Annotations { expect, ..shortest.record.annotations } }
 }
 
 /// The harm to clients if this checker fails. A late answer and a broken internal rule count

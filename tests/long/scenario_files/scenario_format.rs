@@ -16,11 +16,11 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::OptionValue;
 use elara_checkers::ServiceLevel;
-use elara_scenario::Scenario;
 use elara_scenario::expectations::{
     Checks, Expectation, FailureId, FailureRate, PairedRun, RecordedFailure, WatchedMinority,
 };
 use elara_scenario::systems::SystemChoice;
+use elara_scenario::{Annotations, Scenario, ScenarioFile};
 use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::client::workload::{ClientGroup, Repair, Routing, WorkloadOptions};
 use elara_simulation::world::assumptions::Budget;
@@ -499,7 +499,7 @@ fn system() -> impl Strategy<Value = SystemChoice> {
 }
 
 /// A scenario with random checks and expectations, and with default devices and workload.
-fn with_expectations() -> BoxedStrategy<Scenario> {
+fn with_expectations() -> BoxedStrategy<ScenarioFile> {
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
     let without = select(vec![vec![], names(&["pre-vote", "heartbeat"])]);
     let checks = select(vec![
@@ -539,13 +539,11 @@ fn with_expectations() -> BoxedStrategy<Scenario> {
                     name: name.into(),
                     nodes: nodes.map(NodeId).to_vec(),
                 };
-                Scenario {
+                let scenario = Scenario {
                     steps: None,
                     fixed: vec!["cluster.nodes".to_owned(); seed as usize % 2],
                     skips_impossible_steps: seed.is_multiple_of(2),
-                    branches: Vec::new(),
                     known: Vec::new(),
-                    lesson: None,
                     limits: elara_simulation::world::options::Limits::default(),
                     name: text.clone(),
                     about: text,
@@ -582,17 +580,17 @@ fn with_expectations() -> BoxedStrategy<Scenario> {
                         outage: (seed % 2 == 0).then_some(duration),
                     }),
                     coverage: vec!["raft.elected".into()],
-                    expect,
-                    ablations,
-                    failure,
                     inputs: None,
-                }
+                };
+                let annotations =
+                    Annotations { expect, ablations, failure, ..Annotations::default() };
+                ScenarioFile { scenario, annotations }
             },
         )
         .boxed()
 }
 
-fn scenario() -> impl Strategy<Value = Scenario> {
+fn scenario() -> impl Strategy<Value = ScenarioFile> {
     (
         with_expectations(),
         system(),
@@ -603,7 +601,18 @@ fn scenario() -> impl Strategy<Value = Scenario> {
         nemesis(),
     )
         .prop_map(|(base, system, network, (disk, clock, cpu), workload, faults, nemesis)| {
-            Scenario { system, network, disk, clock, cpu, workload, faults, nemesis, ..base }
+            let scenario = Scenario {
+                system,
+                network,
+                disk,
+                clock,
+                cpu,
+                workload,
+                faults,
+                nemesis,
+                ..base.scenario
+            };
+            ScenarioFile { scenario, ..base }
         })
 }
 

@@ -357,7 +357,7 @@ fn the_laws_hold_in_each_run_that_the_shrinker_tries_and_in_its_record_with_othe
         }
 
         let options = ShrinkOptions { runs_max: 100, ..ShrinkOptions::default() };
-        let mut record = parse(&shrink(&system, &scenario, &options).unwrap().scenario.to_json());
+        let mut record = parse(&shrink(&system, &scenario, &options).unwrap().record.to_json());
         assert!(!run(&system, &record).violations.is_empty(), "{world:?}");
 
         // With another seed, the nodes have other timers than the steps expect, as after an edit.

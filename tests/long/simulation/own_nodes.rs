@@ -15,9 +15,9 @@ use elara_run::options::RunOptions;
 use elara_run::report::RunVerdict;
 use elara_run::run_on;
 use elara_run::systems::System;
-use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
+use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::nemesis::Nemesis;
@@ -184,8 +184,8 @@ fn custom_nodes_may_have_custom_functions() {
 
     let systems = [scenario.system.description.clone()];
     let text = scenario.to_json();
-    let read = Scenario::parse_with(&systems, "twice.json", text.as_bytes(), &[]);
-    assert_eq!(read.as_ref(), Ok(&scenario));
+    let read = ScenarioFile::parse(&systems, "twice.json", text.as_bytes(), &[]);
+    assert_eq!(read, Ok(scenario.clone().into()));
 
     let options = RunOptions { keep_history: true, ..RunOptions::default() };
     let run = run_on(&system, &scenario, &options).expect("it can be run");

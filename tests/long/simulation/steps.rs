@@ -10,6 +10,7 @@ use elara_base::trace::Stage;
 use elara_explanation::Explanation;
 use elara_report::scene::Scene;
 use elara_run::expand;
+use elara_scenario::ScenarioFile;
 use elara_simulation::client::step::Step;
 use serde_json::json;
 
@@ -92,13 +93,13 @@ fn parse(system: &dyn System, keys: &str) -> Result<Scenario, String> {
         r#"{{ "elara": 1, "name": "steps", "system": {{ "kind": "announcers" }},
         "cluster": {{ "nodes": 3 }}, "workload": {{ "clients": [] }}, "duration": "2s", {keys} }}"#
     );
-    let parsed = Scenario::parse_with(
+    let parsed = ScenarioFile::parse(
         slice::from_ref(system.description()),
         "steps.json",
         text.as_bytes(),
         &[],
     );
-    parsed.map_err(|error| error.to_string())
+    parsed.map(|file| file.scenario).map_err(|error| error.to_string())
 }
 
 fn traced(system: &dyn System, scenario: &Scenario) -> RunReport {

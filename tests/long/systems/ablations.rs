@@ -10,9 +10,9 @@ use elara_base::primitives::random::Probability;
 use elara_base::system::{Ablation, Description};
 use elara_explore::ablate::{AblateOptions, ablate};
 use elara_run::systems::System;
-use elara_scenario::Scenario;
 use elara_scenario::expectations::PairedRun;
 use elara_scenario::systems::SystemChoice;
+use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Topology;
 use support::clusters::Described;
@@ -42,13 +42,14 @@ fn a_pattern_that_is_not_needed_or_does_not_help_is_reported() {
         within_seeds: 2,
     };
     let scenario = Scenario {
-        ablations: vec![pair],
         duration: Duration::from_secs(1),
         workload: WorkloadOptions::of(1, &[("read", 1)]),
         ..Scenario::new("calm", SystemChoice::of(placebo_description()), Topology::of_size(1))
     };
+    let mut file = ScenarioFile::from(scenario);
+    file.annotations.ablations = vec![pair];
     let options = AblateOptions { seeds: 3, ..AblateOptions::default() };
-    let row = |tested: &dyn System| ablate(tested, &scenario, &options).expect("it runs").remove(0);
+    let row = |tested: &dyn System| ablate(tested, &file, &options).expect("it runs").remove(0);
 
     let placebo = row(&answering);
     assert_eq!((placebo.on.runs, placebo.on.violations, placebo.off_result), (3, 0, None));
@@ -63,7 +64,7 @@ fn a_pattern_that_is_not_needed_or_does_not_help_is_reported() {
     assert!(!broken.as_expected, "the pattern does not help: {}", broken.on.problem);
 
     let stopped = AblateOptions { stop: &|| true, ..AblateOptions::default() };
-    assert_eq!(ablate(&answering, &scenario, &stopped), Ok(Vec::new()));
+    assert_eq!(ablate(&answering, &file, &stopped), Ok(Vec::new()));
 }
 
 /// Answers each request, or none.
@@ -96,8 +97,8 @@ fn the_seed_of_each_pattern_shows_what_it_prevents() {
         support::shipped().into_iter().filter(|file| file.starts_with("scenarios/patterns/"));
     let mut count = 0;
     for file in files {
-        let scenario = support::load(&file);
-        for PairedRun { off, violates, .. } in &scenario.ablations {
+        let ScenarioFile { scenario, annotations } = support::load_file(&file);
+        for PairedRun { off, violates, .. } in &annotations.ablations {
             let report = support::run(&scenario, scenario.seed, off);
             let is_shown = report.violations.iter().any(|found| violates.contains(&found.checker));
             assert!(is_shown, "without {off:?}: {}", support::shown(&file, &report));

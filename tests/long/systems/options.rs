@@ -6,8 +6,8 @@ use std::sync::Arc;
 use elara_base::system::{Description, OptionValue};
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::warnings::warnings;
-use elara_scenario::Scenario;
 use elara_scenario::book::descriptions;
+use elara_scenario::{Scenario, ScenarioFile};
 
 const CRASH: &str = r#"faults=[{"at":"1s","crash":"n1","restart":"0.5s"}]"#;
 
@@ -48,7 +48,7 @@ fn is_wrong(run: &RunReport) -> bool {
 fn every_system_is_ok_without_any_option() {
     for system in shipped() {
         let scenario = scenario(&system, &[]);
-        assert_eq!(warnings(&scenario), []);
+        assert_eq!(warnings(&ScenarioFile::from(&scenario)), []);
         let run = support::run(&scenario, 1, &[]);
         assert_eq!(run.verdict, RunVerdict::Ok, "{system:?}: {run}");
     }

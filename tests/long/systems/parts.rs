@@ -15,7 +15,7 @@ use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::system::{Description, SessionSupport, SystemConfig};
 use elara_run::report::RunVerdict;
 use elara_run::{options::RunOptions, run_on};
-use elara_scenario::Scenario;
+use elara_scenario::ScenarioFile;
 use elara_systems::components::key_value::Update;
 use elara_systems::components::raft::messages::RaftMessage;
 use elara_systems::components::replicated::sessions::SessionCommand;
@@ -170,8 +170,9 @@ fn a_node_of_two_stores_and_a_gossiping_part_survives_power_failures() {
         "nemesis": [{ "power-failure": "majority", "every": { "exponential": "4s" },
             "restart": "1s" }],
         "duration": "15s", "checks": "default" }"#;
-    let scenario = Scenario::parse_with(&[hub().into()], "hub.json", file.as_bytes(), &[])
-        .expect("a scenario");
+    let scenario = ScenarioFile::parse(&[hub().into()], "hub.json", file.as_bytes(), &[])
+        .expect("a scenario")
+        .scenario;
 
     for seed in 1..=effort::sample_size(2, 8) {
         let options = RunOptions { seed: Some(seed), ..RunOptions::default() };

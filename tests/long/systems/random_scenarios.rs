@@ -4,6 +4,7 @@
 use elara_run::options::RunOptions;
 use elara_run::report::{NO_UPDATE, RunVerdict};
 use elara_run::warnings::warnings;
+use elara_scenario::ScenarioFile;
 use elara_simulation::world::nemesis::HealScope;
 use proptest::option::weighted;
 use proptest::prelude::*;
@@ -95,7 +96,7 @@ fn no_correct_system_has_a_violation_and_few_runs_are_unknown_without_a_warning(
     for (scenario, command, seed) in valid.take(size) {
         let options = RunOptions { seed: Some(seed), keep_history: true, ..RunOptions::default() };
         let run = elara_run::run(&scenario, &options);
-        let is_warned = run.is_err() || !warnings(&scenario).is_empty();
+        let is_warned = run.is_err() || !warnings(&ScenarioFile::from(&scenario)).is_empty();
         warned += usize::from(is_warned);
         let Ok(run) = run else { continue };
 

@@ -8,7 +8,7 @@ use elara::run::{RunOptions, run_on};
 use elara_explore::seeds::Seeds;
 use elara_explore::summary::SweepReport;
 use elara_explore::sweep::{SweepOptions, sweep};
-use elara_scenario::Scenario;
+use elara_scenario::ScenarioFile;
 use proptest::sample::select;
 use support::clusters::opaque;
 use support::replicas::{self, Observer, Repair};
@@ -25,8 +25,9 @@ fn no_stuck_node_passes() {
         let system = opaque("own", move |_| Store::new(defect));
         let set = [&case.set[..], &[Store::CHECKS.to_owned()]].concat();
         let scenario =
-            Scenario::parse_with(slice::from_ref(system.description()), "stuck", text, &set)
-                .unwrap();
+            ScenarioFile::parse(slice::from_ref(system.description()), "stuck", text, &set)
+                .unwrap()
+                .scenario;
         run_on(&system, &scenario, &RunOptions::default()).unwrap()
     });
 }

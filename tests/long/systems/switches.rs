@@ -86,13 +86,13 @@ fn problem(system: &str, ablation: &Ablation) -> Option<String> {
 
 #[test]
 fn each_system_fails_without_each_of_its_patterns() {
-    let shipped: Vec<Scenario> =
-        support::shipped().iter().map(|file| support::load(file)).collect();
+    let shipped: Vec<_> = support::shipped().iter().map(|file| support::load_file(file)).collect();
     let mut problems = Vec::new();
     for system in descriptions() {
-        let own = || shipped.iter().filter(|scenario| scenario.system.description == system);
-        let is_paired =
-            |name| own().flat_map(|scenario| &scenario.ablations).any(|pair| pair.off == [name]);
+        let own = || shipped.iter().filter(|file| file.scenario.system.description == system);
+        let is_paired = |name| {
+            own().flat_map(|file| &file.annotations.ablations).any(|pair| pair.off == [name])
+        };
         for ablation in system.ablations.iter().filter(|ablation| !is_paired(ablation.name)) {
             if let Some(problem) = problem(system.name, ablation) {
                 problems.push(format!("{} without {}: {problem}", system.name, ablation.name));
