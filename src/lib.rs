@@ -214,7 +214,8 @@ pub mod claim {
     pub use elara_base::primitives::ids::{Generation, LogIndex};
 
     /// **Unstable**: the claims of protocols other than replicated logs, such as two-phase commit,
-    /// membership and version vectors.
+    /// membership and version vectors. Their checkers come with the feature `book`.
+    #[cfg(feature = "book")]
     pub mod specialized {
         pub use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
         pub use elara_base::claim::delivery::{ChannelFrame, Delivery};

@@ -16,7 +16,7 @@ use crate::{Awaited, Checker, CheckerOptions, Figure, Property, Verdict, Violati
 
 /// A built-in checker. Unlike a [`Checker`], it can read the shared [`RunState`], and its
 /// property and interest are in the registry.
-pub(super) trait BuiltInChecker {
+pub trait BuiltInChecker {
     /// Observes one event, which `run` does not include yet.
     ///
     /// # Errors
@@ -459,7 +459,7 @@ mod tests {
 
     /// The verdict of a checker if the events belong to these groups in turn.
     fn check(name: &str, script: &Script, groups: &[u32]) -> (Vec<Violation>, Verdict) {
-        let mut checkers = Checkers::default().with(crate::registry::entry(name).unwrap());
+        let mut checkers = Checkers::default().with(crate::testing::entry(name));
         let mut found = Vec::new();
         for (event, group) in script.events().iter().zip(groups.iter().cycle()) {
             let event = Event { group: GroupId(*group), ..event.clone() };

@@ -89,7 +89,7 @@ impl Violation {
 
     /// Adds several facts, in order.
     #[must_use]
-    pub(crate) fn because_all(mut self, facts: impl IntoIterator<Item: Into<Evidence>>) -> Self {
+    pub fn because_all(mut self, facts: impl IntoIterator<Item: Into<Evidence>>) -> Self {
         self.evidence.extend(facts.into_iter().map(Into::into));
         self
     }
@@ -119,7 +119,9 @@ impl Violation {
         self
     }
 
-    pub(crate) fn with_summary(mut self, summary: impl Into<Text>) -> Self {
+    /// Adds the harm to clients in a few words, for a headline.
+    #[must_use]
+    pub fn with_summary(mut self, summary: impl Into<Text>) -> Self {
         self.summary = Some(Box::new(summary.into()));
         self
     }

@@ -6,7 +6,7 @@ const EMPTY: u64 = 0;
 
 /// Item ids by hash. The caller distinguishes items with the same hash.
 #[derive(Clone, Debug)]
-pub(super) struct HashIndex {
+pub struct HashIndex {
     /// Each slot holds the upper 32 bits of the hash, then `id + 1`. The length is a power of two.
     slots: Vec<u64>,
     len: usize,

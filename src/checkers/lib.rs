@@ -10,32 +10,35 @@
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
-mod checker_set;
+// For the helpers that the tests of other crates share.
+#[cfg(test)]
+extern crate self as elara_checkers;
+
+pub mod at_most_once;
+pub mod bounded_resources;
+pub mod checker_set;
 mod client_calls;
-pub mod delivery;
+pub mod components;
 mod evidence;
 pub mod exit;
-mod hash_index;
+pub mod hash_index;
 pub mod histories;
 pub mod incidents;
 pub mod invariant;
 pub mod log;
-pub mod membership;
 pub mod metrics;
 pub mod models;
+pub mod opinions;
 pub mod options;
-pub mod ownership;
 mod visibility;
 mod property;
-mod recovery_phase;
-mod recent;
+pub mod recovery_phase;
+pub mod recent;
 pub mod recorded;
 pub mod registry;
-mod run_state;
+pub mod run_state;
 #[cfg(test)]
 pub(crate) mod testing;
-pub mod transactions;
-pub mod versions;
 
 pub use checker_set::{Check, Checkers, Novelty};
 pub use client_calls::{ClientCall, ClientCalls};
@@ -46,7 +49,7 @@ pub use evidence::{Actor, DamagedNode, Evidence, Observation, Violation, Violati
 pub use options::{CheckerOptions, PartitionedMinority, ScenarioKey, ServiceLevel};
 pub use property::{Category, Property, Severity, When};
 pub use recovery_phase::{Awaited, RecoveryPhase, STEADY};
-pub use registry::{PANIC, RegistryEntry, checkers};
+pub use registry::{CHECKERS, PANIC, RegistryEntry};
 pub use visibility::VisibilityDeadline;
 
 /// The verdict of a checker. In a run, `V` is a [`Violation`]. Checkers of recorded histories have
@@ -70,11 +73,15 @@ impl<V> Verdict<V> {
         if checked { Self::Ok } else { Self::Vacuous(reason.into()) }
     }
 
-    pub(crate) const fn is_violation(&self) -> bool {
+    /// Whether it is a violation.
+    #[must_use]
+    pub const fn is_violation(&self) -> bool {
         matches!(self, Self::Violation(_))
     }
 
-    pub(crate) fn map<W>(self, convert: impl FnOnce(V) -> W) -> Verdict<W> {
+    /// Converts its violation, if it has one.
+    #[must_use]
+    pub fn map<W>(self, convert: impl FnOnce(V) -> W) -> Verdict<W> {
         match self {
             Self::Ok => Verdict::Ok,
             Self::Violation(found) => Verdict::Violation(convert(found)),

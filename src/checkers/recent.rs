@@ -9,11 +9,11 @@ use elara_base::primitives::sorted::SortedMap;
 
 /// The maximum number of entries in a checker's map or queue. The unit tests of eviction have to
 /// fill one, so theirs are smaller.
-pub(super) const CAPACITY: usize = if cfg!(test) { 1 << 12 } else { 1 << 16 };
+pub const CAPACITY: usize = if cfg!(test) { 1 << 12 } else { 1 << 16 };
 
 /// A map of the [`CAPACITY`] keys that were inserted last.
 #[derive(Debug)]
-pub(super) struct Recent<K, V> {
+pub struct Recent<K, V> {
     items: SortedMap<K, V>,
     insertion_order: VecDeque<K>,
     has_evicted: bool,
@@ -50,6 +50,7 @@ impl<K: Ord + Copy, V> Recent<K, V> {
         self.or_insert_with(key, V::default)
     }
 
+    /// The value of a key, unless it is missing or was evicted.
     pub fn get(&self, key: &K) -> Option<&V> {
         self.items.get(key)
     }
@@ -59,10 +60,12 @@ impl<K: Ord + Copy, V> Recent<K, V> {
         self.items.iter()
     }
 
+    /// Whether it has no entry.
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
+    /// Whether any key has been evicted.
     pub const fn has_evicted(&self) -> bool {
         self.has_evicted
     }

@@ -118,7 +118,7 @@ fn counterexample_of(violation: Violation, history: &[HistoryEvent]) -> Countere
 /// A checker of whole histories reports only one of its violations. A loss may excuse the
 /// violations after it, but not those before it. So the checker must report an early one.
 #[derive(Debug, Default)]
-pub(crate) struct Losses(Vec<usize>);
+pub struct Losses(Vec<usize>);
 
 impl Losses {
     /// The classes of events that such a checker observes.

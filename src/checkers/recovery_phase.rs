@@ -20,7 +20,8 @@ pub const STEADY: Duration = Duration::from_millis(500);
 
 /// The time `STEADY` before `now`, or zero. Only pending work from before that time may be stuck:
 /// healthy nodes may always have some newer work.
-pub(crate) fn stale_before(now: Instant) -> Instant {
+#[must_use]
+pub fn stale_before(now: Instant) -> Instant {
     Instant::ZERO + now.since(Instant::ZERO + STEADY)
 }
 
@@ -299,14 +300,16 @@ impl RecoveryPhase {
     /// Whether a read should show an update. The read was invoked at `invoked`, and the update has
     /// been known since `known`. Only reads of the recovery phase should, and none while a node is
     /// away: that node may be the only one with the update.
-    pub(crate) fn should_show(&self, known: Instant, invoked: Instant) -> bool {
+    #[must_use]
+    pub fn should_show(&self, known: Instant, invoked: Instant) -> bool {
         let is_after_faults = self.phase_began().is_some_and(|began| began <= invoked);
         is_after_faults && known <= invoked && !self.is_any_node_away()
     }
 
     /// Whether a read that lacks this update proves that it is lost: it should show the update, and
     /// the limit `recovery` has passed between the two.
-    pub(crate) fn must_show(&self, known: Instant, invoked: Instant) -> bool {
+    #[must_use]
+    pub fn must_show(&self, known: Instant, invoked: Instant) -> bool {
         let is_late = self.limit_passed.is_some_and(|limit| known < limit && limit <= invoked);
         is_late && self.should_show(known, invoked)
     }

@@ -1,13 +1,10 @@
-//! All checkers by name: `elara list`, `elara explain` and the runner share this list.
+//! The entries that describe checkers. `elara_scenario::checkers` lists those of all crates.
 
 use elara_base::trace::Interest;
 
 use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
-use crate::{
-    Category, CheckerOptions, Property, When, delivery, histories, log, membership, ownership,
-    transactions, versions,
-};
+use crate::{CheckerOptions, Property, When, at_most_once, bounded_resources, histories, log};
 
 /// The property that a panic in a node violates. The simulation detects that, in every run.
 pub const PANIC: Property = PANICS.property;
@@ -36,11 +33,12 @@ pub enum AppliesTo {
     ScenariosWithKey(ScenarioKey),
 }
 
-pub(super) type CheckerBuilder = fn(&CheckerOptions) -> Box<dyn BuiltInChecker>;
+/// Builds one instance of a checker.
+pub type CheckerBuilder = fn(&CheckerOptions) -> Box<dyn BuiltInChecker>;
 
 /// How many instances of a checker a run needs.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Build {
+pub enum Build {
     /// One for the whole run.
     Once(CheckerBuilder),
     /// One per replication group, since each group has its own log.
@@ -57,12 +55,13 @@ pub struct RegistryEntry {
     /// The systems that it applies to by default.
     pub applies_to: AppliesTo,
     /// The classes of events that it observes.
-    pub(super) interest: Interest,
+    pub interest: Interest,
     /// The source of the property.
     pub source: &'static str,
     /// The node claims and other events that it needs.
     pub needs: &'static str,
-    pub(super) build: Build,
+    /// Builds its instances.
+    pub build: Build,
 }
 
 impl RegistryEntry {
@@ -90,72 +89,14 @@ const PANICS: RegistryEntry = RegistryEntry {
     build: Build::Never,
 };
 
-/// All checkers. Each module lists its own.
-pub fn checkers() -> impl Iterator<Item = &'static RegistryEntry> {
-    let modules = [
-        log::CHECKERS,
-        histories::CHECKERS,
-        transactions::CHECKERS,
-        delivery::CHECKERS,
-        ownership::CHECKERS,
-        membership::CHECKERS,
-        versions::CHECKERS,
-        &[PANICS],
-    ];
-    modules.into_iter().flatten()
-}
+/// The checkers of each module of this crate.
+pub const CHECKERS: &[&[RegistryEntry]] =
+    &[log::CHECKERS, histories::CHECKERS, &[at_most_once::ENTRY, bounded_resources::ENTRY, PANICS]];
 
 /// Builds a checker without options.
-pub(super) fn new_checker<C: BuiltInChecker + Default + 'static>(
+#[must_use]
+pub fn new_checker<C: BuiltInChecker + Default + 'static>(
     _: &CheckerOptions,
 ) -> Box<dyn BuiltInChecker> {
     Box::new(C::default())
-}
-
-/// The entry with this name.
-#[must_use]
-pub fn entry(name: &str) -> Option<&'static RegistryEntry> {
-    checkers().find(|entry| entry.property.name == name)
-}
-
-/// Whether this is the name of a built-in checker of a [performance](Category::Performance) goal.
-#[must_use]
-pub fn checks_performance(name: &str) -> bool {
-    entry(name).is_some_and(|entry| entry.property.category == Category::Performance)
-}
-
-/// The names of all checkers.
-#[must_use]
-pub fn names() -> Vec<&'static str> {
-    checkers().map(|entry| entry.property.name).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use elara_base::primitives::time::Instant;
-
-    use super::*;
-    use crate::{Checkers, Verdict};
-
-    #[test]
-    fn checkers_are_registered_once() {
-        for (index, entry) in checkers().enumerate() {
-            let mut earlier = checkers().take(index);
-            assert!(
-                earlier.all(|other| other.property.name != entry.property.name),
-                "{} twice",
-                entry.property.name
-            );
-            assert!(entry.property.about.ends_with('.'), "{}: a sentence", entry.property.name);
-        }
-    }
-
-    #[test]
-    fn checkers_without_events_are_vacuous() {
-        let all = checkers().fold(Checkers::default(), Checkers::with).finish(Instant::MAX);
-        assert_eq!(all.len(), checkers().count() - 1);
-        for (Property { name, .. }, verdict) in all {
-            assert!(matches!(verdict, Verdict::Vacuous(_)), "{name}: {verdict:?}");
-        }
-    }
 }

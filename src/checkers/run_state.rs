@@ -17,10 +17,12 @@ struct GroupLog {
 
 /// The state of a run that all checkers share. Checkers observe an event before this state includes
 /// it.
-pub(super) struct RunState {
+pub struct RunState {
+    /// The settings of the checkers.
     pub options: CheckerOptions,
+    /// The nodes that are live, and the beginning of the recovery phase.
     pub recovery: RecoveryPhase,
-    pub meter: Meter,
+    pub(crate) meter: Meter,
     /// Each replication group has its own log. A node may belong to several groups.
     logs: Vec<GroupLog>,
     /// The index in `logs` of the group whose claim the checkers observe.
@@ -28,6 +30,7 @@ pub(super) struct RunState {
 }
 
 impl RunState {
+    /// The state before the first event.
     pub fn new(options: CheckerOptions) -> Self {
         let logs = vec![GroupLog { group: GroupId(0), log: ReplicatedLog::default() }];
         Self {
@@ -68,7 +71,7 @@ impl RunState {
     }
 
     /// The log of the group whose claim the checkers observe.
-    pub fn log(&self) -> &ReplicatedLog {
+    pub(crate) fn log(&self) -> &ReplicatedLog {
         &self.logs[self.group].log
     }
 
@@ -78,7 +81,7 @@ impl RunState {
     }
 
     /// The log of a group that has made a claim.
-    pub fn log_of(&self, group: GroupId) -> &ReplicatedLog {
+    pub(crate) fn log_of(&self, group: GroupId) -> &ReplicatedLog {
         let entry = self.logs.iter().find(|entry| entry.group == group);
         &entry.expect("the group has made a claim").log
     }

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use elara_base::system::PROGRAM_HOST;
-use elara_checkers::transactions::{CONSISTENCIES, Consistency};
 use elara_run::programs::programs;
 use elara_scenario::{duration_text, name_hint};
 use elara_simulation::world::nemesis::swarm::MAELSTROM_KINDS;
+use elara_transactions::{CONSISTENCIES, Consistency};
 use elara_workloads::Workload;
 use elara_workloads::key_value::has_registers;
 use elara_workloads::transactions::data_type;

@@ -354,7 +354,8 @@ pub(super) fn cause(violation: &ViolationReport) -> String {
 
 #[cfg(test)]
 mod tests {
-    use elara_checkers::{Violation, registry};
+    use elara_checkers::Violation;
+    use elara_scenario::checkers;
 
     use super::*;
 
@@ -363,7 +364,7 @@ mod tests {
         let cause_of = |checker: &str, signature: Option<&str>| {
             cause(&ViolationReport {
                 checker: checker.to_owned(),
-                property: registry::entry(checker).unwrap().property,
+                property: checkers::entry(checker).unwrap().property,
                 message: "n1 has no entry, at key 7".to_owned(),
                 found: Violation {
                     signature: signature.map(str::to_owned),

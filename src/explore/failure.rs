@@ -248,15 +248,16 @@ pub fn variation_file_name(record: &Path, run: &RunReport) -> String {
 
 #[cfg(test)]
 mod tests {
-    use elara_checkers::registry;
+
     use elara_run::report::{RunVerdict, ViolationStatus};
+    use elara_scenario::checkers;
 
     use super::*;
 
     fn run_with_violations(checkers: &[(&str, bool)]) -> RunReport {
         let violation = |&(checker, excused): &(&str, bool)| ViolationReport {
             checker: checker.into(),
-            property: registry::entry(checker).unwrap().property,
+            property: checkers::entry(checker).unwrap().property,
             status: if excused {
                 ViolationStatus::Excused(String::new())
             } else {

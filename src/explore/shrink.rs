@@ -58,7 +58,6 @@ use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
 use elara_base::words::count_of;
-use elara_checkers::registry::checks_performance;
 use elara_crash_test::finding::CrashFinding;
 use elara_explanation::Explanation;
 use elara_run::inputs::record_inputs;
@@ -68,6 +67,7 @@ use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, StopCause, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
 use elara_run::{expand, minimize, run_valid};
+use elara_scenario::checkers::checks_performance;
 use elara_scenario::expectations::{Checks, FailureId, RecordedFailure};
 use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::outcome::FaultOrigin;

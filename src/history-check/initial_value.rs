@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use elara_base::history::{HistoryEvent, Phase, Value, functions};
 use elara_checkers::models::Effect;
-use elara_checkers::transactions::{DataType, MicroFunction, TransactionEvent};
+use elara_transactions::{DataType, MicroFunction, TransactionEvent};
 
 use crate::recorded::{RecordedError, WHOLE_FILE};
 use crate::{Events, Level, Recording};

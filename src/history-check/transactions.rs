@@ -1,7 +1,7 @@
 //! Converts recorded entries to transactions, and their verdict to a report.
 
 use elara_base::history::{Phase, Value, functions};
-use elara_checkers::transactions::{
+use elara_transactions::{
     Anomalies, DataType, Malformed, MicroFunction, MicroOperation, TransactionEvent,
     TransactionsVerdict, check, txn,
 };

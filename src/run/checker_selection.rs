@@ -7,12 +7,13 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::{LatencyBounds, ServedBy, SystemConfig};
 use elara_checkers::registry::{
-    self, AppliesTo, ELECTION_SAFETY, FRESH_READS, PANIC, PROGRESS, RegistryEntry,
+    AppliesTo, ELECTION_SAFETY, FRESH_READS, PANIC, PROGRESS, RegistryEntry,
 };
 use elara_checkers::{
     Category, Check, CheckerOptions, Checkers, Novelty, PartitionedMinority, Property, ScenarioKey,
     Severity, Violation, ViolationKind, When,
 };
+use elara_scenario::checkers;
 use elara_scenario::expectations::{Checks, Expectation};
 use elara_scenario::workload::assumes_a_model;
 use elara_scenario::{Annotations, Scenario, name_hint};
@@ -41,7 +42,7 @@ pub(super) fn select(
 ) -> Result<Checkers, RunError> {
     let mut checks: Vec<Check> = system.checkers(config).into_iter().map(Check::from).collect();
     checks.extend(scenario.levels().into_iter().map(Level::for_run));
-    for entry in registry::checkers() {
+    for entry in checkers::checkers() {
         checks.extend(built_in_check(entry, scenario, &options)?);
     }
     checks.extend(system.invariants().iter().map(Check::from));
@@ -94,7 +95,7 @@ pub fn broken_rules(scenario: &Scenario, run: &RunReport) -> Vec<(Property, Viol
             && !is_known_or_switched_off(scenario, name)
             && !has_held
     };
-    let rules = registry::checkers().filter(may_be_broken);
+    let rules = checkers::checkers().filter(may_be_broken);
     let checks = rules.filter_map(|entry| built_in_check(entry, scenario, options).ok().flatten());
     let mut checkers = checks.fold(Checkers::new(options.clone()), Checkers::with);
     // Tolerate every violation, so that the checkers go on after it.
@@ -205,7 +206,7 @@ pub(super) fn validate_names(
     annotations: &Annotations,
 ) -> Result<(), RunError> {
     let levels = scenario.workload.kind.iter().flat_map(|kind| (kind.levels)());
-    let mut names = registry::names();
+    let mut names = checkers::names();
     names.extend(levels.map(|level| level.property.name));
     for Property { name, .. } in system.properties() {
         if names.contains(&name) {

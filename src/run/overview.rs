@@ -10,9 +10,10 @@ use elara_base::book::lesson::Lesson;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::FaultKind;
-use elara_checkers::registry::{self, PANIC, PROGRESS};
+use elara_checkers::registry::{PANIC, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
 use elara_scenario::book::PATTERNS;
+use elara_scenario::checkers;
 use elara_scenario::{Annotations, Scenario};
 use elara_simulation::outcome::{FaultOrigin, FaultSpan, Outcome};
 use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, TOO_MANY_DOWN};
@@ -279,7 +280,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     // Registered properties that were checked, though neither required nor declared by the system.
     let optional = outcome.verdicts.iter().filter(|(property, _)| !property.is_required);
     let undeclared = optional.map(|(property, _)| property.name).filter(|name| {
-        registry::entry(name).is_some() && !scenario.system.description.invariants.contains(name)
+        checkers::entry(name).is_some() && !scenario.system.description.invariants.contains(name)
     });
 
     let mut levels = scenario.levels();

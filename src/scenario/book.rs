@@ -1,12 +1,16 @@
-//! The patterns and systems that a scenario can name without your own code.
+//! The patterns, systems and checkers that a scenario can name without your own code.
 //!
-//! Only this module depends on the feature `book`. Without it, both tables are empty.
+//! Only this module depends on the feature `book`. Without it, its tables are empty.
 
 use std::sync::Arc;
 
 use elara_base::system::{DEFAULT_DESCRIPTION, Description};
 #[cfg(feature = "book")]
-pub use {elara_patterns::PATTERNS, elara_systems::SYSTEMS};
+pub use {elara_book_checkers::CHECKERS, elara_patterns::PATTERNS, elara_systems::SYSTEMS};
+
+/// No checkers of specialised claims, because the feature `book` is off.
+#[cfg(not(feature = "book"))]
+pub const CHECKERS: &[&[elara_checkers::RegistryEntry]] = &[];
 
 /// No patterns, because the feature `book` is off.
 #[cfg(not(feature = "book"))]

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
-use elara_checkers::{Property, ServiceLevel, registry};
+use elara_checkers::{Property, ServiceLevel};
 use elara_simulation::world::fault::Target;
 use serde_json::json;
 
+use crate::checkers;
 use crate::codec::{
     Codec, FLAG, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number, object,
 };
@@ -192,7 +193,7 @@ pub(super) const CHECKS: Codec<Checks> = Codec::new(
             Ok(if key == "only" { Checks::Only(names) } else { Checks::AllBut(names) })
         }
         _ => {
-            let is_checker = json.as_str().is_some_and(|name| registry::names().contains(&name));
+            let is_checker = json.as_str().is_some_and(|name| checkers::names().contains(&name));
             let hint = if is_checker {
                 format!("write [{}]", json.abbreviated())
             } else {
@@ -233,7 +234,7 @@ pub(super) const EXPECTATION: Codec<Expectation> = Codec::new(
             read_checker(context)(value).map(Expectation::Violation)
         }
         _ => {
-            let name = json.as_str().filter(|name| registry::names().contains(name));
+            let name = json.as_str().filter(|name| checkers::names().contains(name));
             let name = name.unwrap_or("linearizability");
             let hint =
                 format!("name the checker that finds it, as in {{ \"violation\": \"{name}\" }}");
@@ -259,7 +260,7 @@ pub(super) fn read_checker(context: &Context<'_>) -> impl Fn(&Json) -> Decoded<S
     let knows_all_checkers = context.system().is_built_in() && context.workload.is_none();
     move |json| {
         let name = if knows_all_checkers {
-            one_of("checker", registry::names())(json)?
+            one_of("checker", checkers::names())(json)?
         } else {
             text(json)?
         };

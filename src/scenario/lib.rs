@@ -12,6 +12,7 @@
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 pub mod book;
+pub mod checkers;
 mod cluster;
 mod codec;
 mod comment;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::{Description, OptionKind};
-use elara_checkers::registry;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
+use crate::checkers;
 use crate::codec::schema_of;
 use crate::comment;
 use crate::distribution::DISTRIBUTIONS;
@@ -113,7 +113,7 @@ fn system_definitions(
     let levels: Vec<_> = workloads.iter().flat_map(|workload| (workload.levels)()).collect();
     let of_levels = levels.iter().map(|level| level.property.name);
     let checkers: SortedSet<_> =
-        registry::names().into_iter().chain(checkers.iter().copied()).chain(of_levels).collect();
+        checkers::names().into_iter().chain(checkers.iter().copied()).chain(of_levels).collect();
     let level_examples: SortedSet<_> = levels
         .iter()
         .map(|level| match level.bound {

@@ -14,11 +14,11 @@ use elara_checkers::models::{SequentialSpecification, WithInitialState};
 use elara_checkers::recorded::{
     Counterexample, HistoryChecker, HistoryVerdict, SearchOptions, replay,
 };
-use elara_checkers::transactions::txn::simplest_anomaly;
-use elara_checkers::transactions::{Anomaly, Consistency, DataType};
 use elara_checkers::{
-    Check, Checker, Property, Verdict, Violation, VisibilityDeadline, When, registry,
+    Check, Checker, Property, RegistryEntry, Verdict, Violation, VisibilityDeadline, When,
 };
+use elara_transactions::txn::simplest_anomaly;
+use elara_transactions::{Anomaly, Consistency, DataType};
 
 /// The steps of a short search, besides two for each line of its history.
 const SHORT_SEARCH_STEPS: u64 = 2_000;
@@ -84,6 +84,12 @@ pub struct Conditions {
     pub search: SearchOptions,
 }
 
+/// The built-in checker of this name, if it is one that a level can have.
+fn entry(name: &str) -> Option<&'static RegistryEntry> {
+    let modules = elara_checkers::CHECKERS.iter().chain(elara_transactions::CHECKERS);
+    modules.copied().flatten().find(|entry| entry.property.name == name)
+}
+
 /// Levels are compared by name and bound.
 impl PartialEq for Level {
     fn eq(&self, other: &Self) -> bool {
@@ -114,7 +120,7 @@ impl Level {
         about: &'static str,
         method: Method,
     ) -> Self {
-        let registered = registry::entry(checker).map(|entry| entry.property);
+        let registered = entry(checker).map(|entry| entry.property);
         let property = registered.unwrap_or(Property::of_answers(checker, When::Always));
         let property = Property { is_required: true, ..property };
         Self { name, about, property, functions: &[], bound: None, model: None, method }
@@ -184,7 +190,7 @@ impl Level {
                 checker.into()
             }
             (Method::Isolation(..) | Method::Offsets, _) => {
-                registry::entry(self.property.name).expect("it is registered").into()
+                entry(self.property.name).expect("it is registered").into()
             }
             // The other methods need the whole history. The first of their verdicts counts.
             _ => {

@@ -8,8 +8,8 @@ use elara_base::history::{
 use elara_base::primitives::printable::excerpt;
 use elara_base::words::join_list;
 use elara_checkers::models::MultiRegister;
-use elara_checkers::transactions::txn::parse_operations;
-use elara_checkers::transactions::{CONSISTENCIES, DataType, MicroFunction, MicroOperation};
+use elara_transactions::txn::parse_operations;
+use elara_transactions::{CONSISTENCIES, DataType, MicroFunction, MicroOperation};
 use serde_json::{Value as Json, json};
 
 use crate::Workload;

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::trace::Fact;
 use elara_checkers::recorded::Settling;
-use elara_checkers::transactions::txn::simplest_anomaly;
 use elara_checkers::{Verdict, VisibilityDeadline};
 use elara_explanation::Explanation;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
+use elara_transactions::txn::simplest_anomaly;
 use elara_workloads::STANDARD;
 use elara_workloads::level::{Conditions, Level, Method};
 

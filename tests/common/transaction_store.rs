@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use elara_base::history::{Phase, Value};
 use elara_base::primitives::random::{Purpose, Stream};
-use elara_checkers::transactions::{DataType, MicroFunction, MicroOperation, TransactionEvent};
+use elara_transactions::{DataType, MicroFunction, MicroOperation, TransactionEvent};
 
 /// The bug of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact};
 
-use crate::membership::opinions::{Opinions, Pair};
 use crate::metrics::TimeSpan;
+use crate::opinions::{Opinions, Pair};
 
 #[derive(Debug, Default)]
 pub(super) struct Detection {

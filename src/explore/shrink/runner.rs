@@ -13,13 +13,13 @@ use std::time::Duration;
 use elara_base::history::{Phase, functions};
 use elara_base::primitives::sorted::SortedSet;
 use elara_checkers::Severity;
-use elara_checkers::registry::checks_performance;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
 use elara_run::{RunError, RunErrorKind, run_valid};
 use elara_scenario::Scenario;
+use elara_scenario::checkers::checks_performance;
 use elara_scenario::expectations::{Checks, FailureId};
 use elara_workloads::proof::is_still_read;
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, FaultKind, Stop};
-use elara_checkers::{Property, Severity, registry};
+use elara_checkers::{Property, Severity};
+use elara_scenario::checkers;
 use elara_scenario::expectations::Checks;
 use elara_scenario::known::KnownFailure;
 use elara_scenario::systems::SystemChoice;
@@ -25,7 +26,7 @@ fn level_properties() -> impl Iterator<Item = Property> {
 }
 
 fn properties() -> Vec<Property> {
-    let mut all: Vec<Property> = registry::checkers().map(|entry| entry.property).collect();
+    let mut all: Vec<Property> = checkers::checkers().map(|entry| entry.property).collect();
     all.extend(level_properties());
     all.extend(crate::programs::programs().iter().flat_map(|host| host.properties()));
     all.extend([When::Always, When::Eventually].map(|when| Property::new("closure", when)));

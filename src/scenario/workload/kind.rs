@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use elara_checkers::When;
-use elara_checkers::transactions::Consistency;
+use elara_transactions::Consistency;
 use elara_workloads::level::Level;
 use elara_workloads::transactions::data_type;
 use elara_workloads::{WORKLOADS, Workload, bank};

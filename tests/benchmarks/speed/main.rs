@@ -12,7 +12,7 @@ mod histories;
 mod stories;
 mod recorded;
 
-use elara_checkers::transactions::DataType::{self, ListAppend, RwRegister};
+use elara_transactions::DataType::{self, ListAppend, RwRegister};
 
 /// Judges a recorded history of transactions.
 fn c2(workload: DataType, size: u64) -> u64 {

@@ -1,9 +1,7 @@
 //! Histories of transactions for the benchmark and for measuring memory, by a store that the tests
 //! use too.
 
-use elara_checkers::transactions::{
-    Consistency, DataType, TransactionEvent, TransactionsVerdict, check,
-};
+use elara_transactions::{Consistency, DataType, TransactionEvent, TransactionsVerdict, check};
 use support::transaction_store as store;
 
 /// The history of a correct store with 20 clients: about four operations in a transaction, 16

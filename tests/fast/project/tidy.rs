@@ -48,8 +48,16 @@ const IMPORTS: &[(&str, &str)] = &[
 
 /// The crates whose code must be deterministic: no order by address, no wall clock, no thread, no
 /// environment.
-const DETERMINISTIC: &[&str] =
-    &["base", "patterns", "checkers", "workloads", "simulation", "systems"];
+const DETERMINISTIC: &[&str] = &[
+    "base",
+    "patterns",
+    "checkers",
+    "transactions",
+    "book-checkers",
+    "workloads",
+    "simulation",
+    "systems",
+];
 
 const BANNED: &[(&str, &str)] = &[
     ("HashMap", "its order differs from run to run; use SortedMap or Vec"),

@@ -10,10 +10,10 @@ use elara_base::node::context::Context;
 use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::LocalTime;
-use elara_checkers::registry::entry;
 use elara_checkers::{CheckerOptions, Verdict};
 use elara_run::report::RunVerdict;
 use elara_scenario::Scenario;
+use elara_scenario::checkers::entry;
 use elara_simulation::world::fault::{ConcreteFault, Target};
 use support::builder::SimulationBuilder;
 

@@ -294,7 +294,7 @@ fn shrink_to_record(pattern: &str, (file, found): &(&ScenarioFile, Failure)) -> 
 /// The harm to clients if this checker fails. A late answer and a broken internal rule count
 /// alike.
 fn severity(checker: &str) -> Severity {
-    elara_checkers::registry::entry(checker)
+    elara_scenario::checkers::entry(checker)
         .expect("it is built in")
         .property
         .severity

@@ -26,10 +26,10 @@ use std::collections::VecDeque;
 use elara_base::history::{HistoryEvent, Value};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 
+use crate::components::{View, ViewEdge, components};
 use crate::histories::ordering::{Call, Recording, describe};
 use crate::models::{Effect, KeyValue};
 use crate::recorded::{Counterexample, HistoryVerdict};
-use crate::transactions::components::{View, ViewEdge, components};
 use crate::{Evidence, Violation};
 
 /// One of the four guarantees.

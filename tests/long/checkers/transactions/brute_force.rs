@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use elara_base::history::{Phase, Value};
-use elara_checkers::transactions::{
+use elara_transactions::{
     Consistency, DataType, MicroFunction, MicroOperation, TransactionEvent, TransactionsVerdict,
     check,
 };

@@ -5,7 +5,7 @@ pub(super) mod levels;
 
 use std::collections::BTreeSet;
 
-use elara_checkers::transactions::{
+use elara_transactions::{
     Anomalies, Consistency, DataType, TransactionEvent, TransactionsVerdict, check,
 };
 use support::transaction_store::{Bug, Load, run};

@@ -1,0 +1,24 @@
+//! The checkers of the specialised claims, such as those of two-phase commit, membership and
+//! version vectors. Only the book's systems make such claims, so this crate comes with them.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
+
+pub mod atomic_commitment;
+pub mod delivery;
+pub mod membership;
+pub mod ownership;
+#[cfg(test)]
+#[path = "../checkers/testing/script.rs"]
+mod testing;
+pub mod versions;
+
+use elara_checkers::RegistryEntry;
+
+/// The checkers of each module.
+pub const CHECKERS: &[&[RegistryEntry]] = &[
+    &[atomic_commitment::ENTRY],
+    delivery::CHECKERS,
+    ownership::CHECKERS,
+    membership::CHECKERS,
+    versions::CHECKERS,
+];

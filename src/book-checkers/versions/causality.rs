@@ -1,0 +1,116 @@
+//! The causal order of versions: whether the writer of one version knew another one. The checkers
+//! of versions share it.
+//!
+//! The facts are the contexts that clients sent with their writes (`Supersedes`), not the nodes'
+//! version vectors, which may be wrong. An evicted version may have known any other one. Then the
+//! answer is [`Ancestry::Unknown`], which never causes a violation.
+
+use elara_base::claim::versioning::VersionId;
+use elara_base::primitives::sorted::SortedSet;
+
+use elara_checkers::recent::Recent;
+
+/// A version of an object: the object's id, and the *dot*, which is the unique id of its write.
+pub(super) type Version = (u64, VersionId);
+
+/// Whether an older version is an ancestor of a newer one: whether the newer one's writer knew it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ancestry {
+    Ancestor,
+    NotAncestor,
+    /// Part of the newer version's history was evicted.
+    Unknown,
+}
+
+/// The context of each recent version: the versions that its writer had read.
+#[derive(Debug, Default)]
+pub(super) struct Causality {
+    contexts: Recent<Version, Vec<VersionId>>,
+}
+
+impl Causality {
+    pub fn add_version(&mut self, version: Version) {
+        self.contexts.entry(version);
+    }
+
+    pub fn add_to_context(&mut self, (object, newer): Version, older: VersionId) {
+        let context = self.contexts.entry((object, newer));
+        if !context.contains(&older) {
+            context.push(older);
+        }
+    }
+
+    /// Searches for `older` in the context of `newer`, transitively.
+    pub fn ancestry(&self, (object, newer): Version, older: VersionId) -> Ancestry {
+        let mut visited = SortedSet::from([newer]);
+        let mut stack = vec![newer];
+        let mut result = Ancestry::NotAncestor;
+
+        while let Some(dot) = stack.pop() {
+            let Some(context) = self.contexts.get(&(object, dot)) else {
+                result = Ancestry::Unknown;
+                continue;
+            };
+            if context.contains(&older) {
+                return Ancestry::Ancestor;
+            }
+
+            for &ancestor in context {
+                if visited.insert(ancestor) {
+                    stack.push(ancestor);
+                }
+            }
+        }
+        result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn dot(counter: u64) -> VersionId {
+        VersionId { actor: 1, counter }
+    }
+
+    /// 3 knows 2, which knows 1; 4 knows nothing. All are versions of object 7.
+    fn chain() -> Causality {
+        let mut causality = Causality::default();
+        (1..=4).for_each(|counter| causality.add_version((7, dot(counter))));
+        causality.add_to_context((7, dot(3)), dot(2));
+        causality.add_to_context((7, dot(2)), dot(1));
+        causality
+    }
+
+    #[test]
+    fn ancestry_is_transitive_and_has_a_direction() {
+        let causality = chain();
+        let knows = |newer, older| causality.ancestry((7, dot(newer)), dot(older));
+        assert_eq!(
+            (knows(3, 2), knows(3, 1), knows(2, 1)),
+            (Ancestry::Ancestor, Ancestry::Ancestor, Ancestry::Ancestor)
+        );
+        assert_eq!(
+            (knows(1, 3), knows(4, 1), knows(3, 4)),
+            (Ancestry::NotAncestor, Ancestry::NotAncestor, Ancestry::NotAncestor)
+        );
+        assert_eq!(knows(3, 3), Ancestry::NotAncestor);
+    }
+
+    #[test]
+    fn the_ancestry_of_a_forgotten_version_is_unknown() {
+        let mut causality = chain();
+        assert_eq!(causality.ancestry((8, dot(3)), dot(1)), Ancestry::Unknown);
+        causality.add_to_context((7, dot(4)), dot(9));
+        assert_eq!(causality.ancestry((7, dot(4)), dot(1)), Ancestry::Unknown);
+        assert_eq!(causality.ancestry((7, dot(4)), dot(9)), Ancestry::Ancestor);
+    }
+
+    #[test]
+    fn the_search_ends_if_contexts_form_a_cycle() {
+        let mut causality = chain();
+        causality.add_to_context((7, dot(1)), dot(3));
+        assert_eq!(causality.ancestry((7, dot(1)), dot(2)), Ancestry::Ancestor);
+        assert_eq!(causality.ancestry((7, dot(1)), dot(4)), Ancestry::NotAncestor);
+    }
+}
