@@ -19,8 +19,8 @@ use elara_run::report::RunVerdict;
 use crate::closures::phase::{Closures, Outcome};
 use crate::report::{CrashCase, CrashReport};
 use crate::search::{CrashOptions, KnownMistake, crash_test, printed_path, replay_case};
-use crate::this_test::{command_of_this_test, test_name};
 use crate::{Commands, CrashFaults};
+use elara_run::this_test::{command_of_this_test, test_name};
 
 /// Selects one state of one crash test. Its value is the number of the crash test, a colon, and a
 /// [`CrashCase`] as JSON.

@@ -13,7 +13,7 @@ use elara_base::primitives::time::Instant;
 use elara_simulation::world::disk::SimulatedDisk;
 
 use crate::Commands;
-use crate::step::{DiskStep, InjectedErrorKind};
+use elara_diagnosis::step::{DiskStep, InjectedErrorKind};
 
 /// The virtual time in which the set-up and the run must end.
 const RUN_TIME_MAX: Duration = Duration::from_secs(3600);

@@ -23,7 +23,7 @@ use elara_simulation::world::disk::SimulatedDisk;
 
 use crate::execution::{CommandRun, End, Execution, LoggedCall, StepMark};
 use crate::recorder::Recorder;
-use crate::step::DiskStep;
+use elara_diagnosis::step::DiskStep;
 
 /// The limits of a recording, which is kept in memory.
 const BYTES_MAX: u64 = 1 << 30;

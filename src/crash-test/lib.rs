@@ -6,8 +6,8 @@
 //!   Finding <-- proof: the same plus the sync <-- the first step <-- the one loss that matters
 //! ```
 //!
-//! A [`Subject`](subject::Subject) is anything that can fail at a chosen step with chosen losses:
-//! the recording of a command, or a scenario. All else here works on that interface.
+//! This crate searches the crash points of a recorded command or of a scenario. The lower row is
+//! the work of `elara-diagnosis`.
 //!
 //! Source: Pillai et al. 2014, *All File Systems Are Not Created Equal* (ALICE), for recording once
 //! and checking many states; Gu et al. 2025, *Scalable and Accurate Application-Level
@@ -17,10 +17,8 @@
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 pub mod closures;
-pub mod diagnosis;
 mod execution;
 pub mod export;
-pub mod finding;
 #[cfg_attr(
     not(all(
         feature = "programs",
@@ -37,14 +35,9 @@ mod kernel;
 ))]
 mod recorder;
 pub mod recording;
-pub mod reduction;
 pub mod report;
+pub mod scenario;
 pub mod search;
-mod sentences;
-mod states;
-pub mod step;
 pub mod store;
-pub mod subject;
-pub mod this_test;
 
 pub use crate::recording::{Commands, CrashFaults};

@@ -30,8 +30,8 @@ use crate::export::{Exported, export};
 use crate::kernel;
 use crate::recording::host::Host;
 use crate::report::{ChosenCrash, SecondStart};
-use crate::step::DiskStep;
-use crate::subject::{Complaint, CrashPoint, StateResult, StateVerdict, Subject};
+use elara_diagnosis::step::DiskStep;
+use elara_diagnosis::subject::{Complaint, CrashPoint, StateResult, StateVerdict, Subject};
 
 /// The time between the end of one command and the start of the next.
 const PAUSE: Duration = Duration::from_secs(10);

@@ -7,8 +7,8 @@ use elara_run::report::RunVerdict;
 use elara_run::shard::Shard;
 use serde::{Deserialize, Serialize};
 
-use crate::finding::CrashFinding;
-pub use crate::step::InjectedError;
+use elara_diagnosis::finding::CrashFinding;
+pub use elara_diagnosis::step::InjectedError;
 
 /// The number of files that the sentence about a mistake names.
 const NAMED_FILES_MAX: usize = 8;

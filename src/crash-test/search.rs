@@ -25,9 +25,9 @@ use elara_run::shard::Shard;
 use crate::report::{ChosenCrash, CrashCase, CrashReport, SeenState};
 pub use crate::search::commands::{crash_test, list_steps, printed_path, replay_case};
 pub use crate::search::groups::{DiagnosedFailure, KnownMistake};
-use crate::states::SectorWrites;
-use crate::step::DiskStep;
-use crate::subject::{Complaint, CrashPoint, StateResult, StateVerdict, Subject};
+use elara_diagnosis::states::SectorWrites;
+use elara_diagnosis::step::DiskStep;
+use elara_diagnosis::subject::{Complaint, CrashPoint, StateResult, StateVerdict, Subject};
 
 /// The default of [`CrashOptions::budget`].
 const BUDGET: usize = 4096;

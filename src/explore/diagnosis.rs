@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   failing run --> its losses, as lists --> the fewest that still fail --> a node that has one
-//!               --> elara_crash_test::diagnosis
+//!               --> elara_diagnosis::diagnosis
 //! ```
 //!
 //! A *loss* is a piece of unsynced data that a power failure destroys. An *outage* is one power
@@ -13,10 +13,9 @@
 //! No loss of the reduced list can be left out. So if several nodes must lose something, the sync
 //! of any one of them is missing. The explanation is about the one that has answered a client.
 
-pub mod crash_points;
-mod states;
-mod steps;
-mod subject;
+pub mod states;
+pub mod steps;
+pub mod subject;
 mod unwritten;
 
 use std::time::Duration;
@@ -27,11 +26,11 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::Fact;
 use elara_base::words::format_duration;
 use elara_base::words::losses::loss_clauses;
-use elara_crash_test::diagnosis::{CrashDiagnosis, diagnose};
-use elara_crash_test::finding::{CrashFinding, Mistake};
-use elara_crash_test::reduction::{Granularity, ListedLoss, are_too_many_for_servers, reduce};
-use elara_crash_test::step::DiskStep;
-use elara_crash_test::subject::{CrashPoint, StateVerdict, Subject};
+use elara_diagnosis::diagnosis::{CrashDiagnosis, diagnose};
+use elara_diagnosis::finding::{CrashFinding, Mistake};
+use elara_diagnosis::reduction::{Granularity, ListedLoss, are_too_many_for_servers, reduce};
+use elara_diagnosis::step::DiskStep;
+use elara_diagnosis::subject::{CrashPoint, StateVerdict, Subject};
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
@@ -230,10 +229,11 @@ fn may_explain(
 }
 
 /// A failure with only the losses that it needs.
-pub(crate) struct LossCause<'a> {
+pub struct LossCause<'a> {
     trials: &'a StateTrials<'a>,
     /// The scenario that lists these losses.
     pub scenario: Scenario,
+    /// The losses.
     pub losses: Vec<ListedLoss>,
     /// The run of that scenario, with its events.
     pub run: RunReport,

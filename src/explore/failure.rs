@@ -123,7 +123,7 @@ fn violations_by_harm(run: &RunReport) -> Vec<&ViolationReport> {
 }
 
 /// The violation that harms clients most.
-pub(super) fn worst_violation(run: &RunReport) -> Option<&ViolationReport> {
+pub fn worst_violation(run: &RunReport) -> Option<&ViolationReport> {
     violations_by_harm(run).first().copied()
 }
 
@@ -224,7 +224,7 @@ pub fn file_name(run: &RunReport) -> String {
 }
 
 /// The [`file_name`] without its extension.
-pub(crate) fn file_stem(run: &RunReport) -> String {
+pub fn file_stem(run: &RunReport) -> String {
     let off: String =
         run.without.iter().flat_map(|pattern| ["-without-", pattern.as_str()]).collect();
     let mut name = format!("{}-seed-{}{off}", sanitize_file_name(&run.scenario), run.seed);

@@ -3,7 +3,7 @@
 
 use elara_base::node::unsynced::Loss;
 use elara_base::primitives::ids::NodeId;
-use elara_crash_test::reduction::ListedLoss;
+use elara_diagnosis::reduction::ListedLoss;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 use elara_simulation::outcome::NodePowerLoss;
@@ -25,7 +25,7 @@ pub(crate) fn listed_outage(all: &[NodePowerLoss], fault: usize, node: NodeId) -
 
 /// The pieces of unsynced data that the power failures of a run have lost, in order. Only a fault's
 /// first outage at each node counts, because a scenario cannot list the losses of later ones.
-pub(crate) fn of_run(scenario: &Scenario, run: &RunReport) -> Vec<ListedLoss> {
+pub fn of_run(scenario: &Scenario, run: &RunReport) -> Vec<ListedLoss> {
     let all = &run.overview.power_losses;
     let mut losses = Vec::new();
     for (position, &NodePowerLoss { index, node, ref loss, .. }) in all.iter().enumerate() {
@@ -46,7 +46,7 @@ pub(crate) fn of_node(losses: &[ListedLoss], fault: usize, node: NodeId) -> Vec<
 }
 
 /// The scenario in which power failures have these losses, and no others.
-pub(crate) fn with_only(scenario: &Scenario, losses: &[ListedLoss]) -> Scenario {
+pub fn with_only(scenario: &Scenario, losses: &[ListedLoss]) -> Scenario {
     let mut listed = scenario.clone();
     for index in 0..listed.faults.len() {
         let Some(failure) = power_failure(&mut listed, index) else { continue };

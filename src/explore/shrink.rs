@@ -39,8 +39,8 @@
 
 mod error;
 pub mod explained;
-pub(crate) mod explicit;
-pub(crate) mod forms;
+pub mod explicit;
+pub mod forms;
 mod guesses;
 mod harsher;
 mod lists;
@@ -52,13 +52,13 @@ mod runner;
 pub(crate) mod simplify;
 mod slow;
 mod steps;
-pub(crate) mod times;
+pub mod times;
 
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
 use elara_base::words::count_of;
-use elara_crash_test::finding::CrashFinding;
+use elara_diagnosis::finding::CrashFinding;
 use elara_explanation::Explanation;
 use elara_run::inputs::record_inputs;
 use elara_run::options::RunOptions;
@@ -496,7 +496,7 @@ pub(crate) fn remove_performance_goals(scenario: &mut Scenario) {
 
 /// Prepares a scenario whose random choices are made for runs with small changes. Those need not
 /// reach its coverage points, and skip the steps that a change has made impossible.
-pub(crate) fn for_edits(scenario: &Scenario) -> Scenario {
+pub fn for_edits(scenario: &Scenario) -> Scenario {
     Scenario {
         // The random faults are drawn already.
         calm: Duration::ZERO,

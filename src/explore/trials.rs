@@ -38,7 +38,7 @@ const PROGRAM_EVENT_COST: u64 = 20;
 const START_EVENTS: u64 = 200;
 
 /// The processor time of an event of this system, in events of a node in Rust.
-pub(crate) fn event_cost(system: &dyn System) -> u64 {
+pub fn event_cost(system: &dyn System) -> u64 {
     if system.description().host.has_slow_events() { PROGRAM_EVENT_COST } else { 1 }
 }
 
@@ -50,13 +50,15 @@ pub(crate) fn has_script(system: &dyn System) -> bool {
 
 /// The work that a search may do.
 #[derive(Clone, Copy)]
-pub(crate) struct TrialBudget<'a> {
+pub struct TrialBudget<'a> {
     /// The number of distinct candidates for [`Trials::first`] and [`Trials::cached`].
     pub runs: u64,
     /// The events of all runs together. A run on the caller's thread stops at this limit. One of
     /// [`Trials::first`] goes on, or it would depend on timing which run reaches the limit.
     pub events: Option<u64>,
+    /// The threads.
     pub pool: Pool,
+    /// Returns whether to end the search.
     pub stop: StopRequest<'a>,
 }
 
@@ -68,7 +70,8 @@ impl<'a> TrialBudget<'a> {
 }
 
 /// The run of a candidate.
-pub(crate) struct Trial {
+pub struct Trial {
+    /// Whether it has the failure.
     pub verdict: TrialVerdict,
     /// If the candidate does not fit the system, this is an empty run whose verdict is unknown.
     pub run: RunReport,
@@ -76,8 +79,10 @@ pub(crate) struct Trial {
 
 /// Whether a run has the failure. Whatever the answer is, it may have other failures too.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum TrialVerdict {
+pub enum TrialVerdict {
+    /// It has the failure.
     Reproduced,
+    /// It was checked, and lacks the failure.
     Gone,
     /// The run lacks the failure, but that proves nothing. The text is a clause that says why.
     Unchecked(String),
@@ -86,10 +91,11 @@ pub(crate) enum TrialVerdict {
 /// A run was not made, or was cut short: the budget is spent, the search was stopped, or the
 /// machine has failed.
 #[derive(Debug)]
-pub(crate) struct Ended;
+pub struct Ended;
 
 /// The runs of one search. `T` is what [`cached`](Self::cached) keeps of a run.
-pub(crate) struct Trials<'a, T = ()> {
+pub struct Trials<'a, T = ()> {
+    /// The system under test.
     pub system: &'a dyn System,
     /// The failure to look for; `None`: any violation.
     pub failure: Option<&'a FailureId>,

@@ -1,7 +1,7 @@
 //! A journal: a simple append-only file that survives a power failure, for your own nodes. The
 //! consensus engines need more, so they use `Storage` of `elara-systems`.
 //!
-//! Its records have the format of the [write-ahead log](elara_patterns::write_ahead_log). Each
+//! Its records have the format of the [write-ahead log](crate::log_format). Each
 //! record states how far the file was synced. So after a power failure, the journal drops an append
 //! that was never synced, and reports durable records that the disk has lost. It cannot detect
 //! damage to the last synced records, nor a missing file. To detect a missing file, check
@@ -10,10 +10,10 @@
 use std::collections::VecDeque;
 use std::fmt;
 
+use crate::log_format::{LAG_UNKNOWN, LogEnd, LogTail, RecordView, Replay, append};
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, DiskTicket, FileId, OpenMode};
 use elara_base::primitives::ids::{Generation, LogIndex};
-use elara_patterns::write_ahead_log::{LAG_UNKNOWN, LogEnd, LogTail, RecordView, Replay, append};
 
 /// An open journal.
 pub struct Journal {
@@ -156,9 +156,9 @@ impl Journal {
 
 #[cfg(test)]
 mod tests {
+    use crate::log_format::framed_bytes;
     use elara_base::node::effects::Effects;
     use elara_base::primitives::random::{Purpose, Stream};
-    use elara_patterns::write_ahead_log::framed_bytes;
     use elara_simulation::world::disk::SimulatedDisk;
     use elara_simulation::world::options::DiskOptions;
 

@@ -4,5 +4,6 @@
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 pub mod journal;
+pub mod log_format;
 pub mod replicated_map;
 pub mod update;

@@ -9,8 +9,8 @@ use elara_base::node::inodes::ErrorVisibility;
 use elara_base::node::unsynced::{ChangeKind, FileSystem};
 
 use crate::execution::FailingCall;
-use crate::step::DiskStepKind;
-use crate::step::InjectedErrorKind::{self, Close, Full, FullOnce, Io};
+use elara_diagnosis::step::DiskStepKind;
+use elara_diagnosis::step::InjectedErrorKind::{self, Close, Full, FullOnce, Io};
 
 /// The unit in which ext4 gives space to a file.
 const BLOCK_BYTES: u64 = 4096;
@@ -34,7 +34,7 @@ pub(super) enum SpaceNeeded {
 pub(crate) struct InjectedFailure {
     pub kind: DiskStepKind,
     pub error: DiskError,
-    /// See [`DiskStep::short_at`](crate::step::DiskStep::short_at).
+    /// See [`DiskStep::short_at`](elara_diagnosis::step::DiskStep::short_at).
     pub short_at: Option<u64>,
 }
 

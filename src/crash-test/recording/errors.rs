@@ -4,8 +4,8 @@ use elara_base::words::join_list;
 
 use crate::execution::FailingCall;
 use crate::recording::{RecordedCommand, RecordingInputs};
-use crate::step::{DiskStep, InjectedError, InjectedErrorKind};
-use crate::subject::Subject;
+use elara_diagnosis::step::{DiskStep, InjectedError, InjectedErrorKind};
+use elara_diagnosis::subject::Subject;
 
 impl RecordedCommand<'_> {
     /// All errors that can be injected, in order.

@@ -11,7 +11,7 @@ use crate::kernel::{self, InputWatch};
 use crate::recording::RecordedCommand;
 use crate::report::{Covered, CrashReport};
 use crate::search::CrashOptions;
-use crate::subject::Subject;
+use elara_diagnosis::subject::Subject;
 
 /// The greatest number of characters of a path in a message.
 const SHOWN_MAX: usize = 300;

@@ -10,7 +10,6 @@ use elara_base::words::losses::{loss_clause, loss_clauses};
 use elara_base::words::{count_of, join_list};
 
 use crate::Commands;
-use crate::finding::{CrashFinding, Mistake};
 use crate::recording::RecordedCommand;
 use crate::report::{ChosenCrash, Covered, CrashCase, CrashReport, SecondStart};
 use crate::search::groups::{self, DiagnosedFailure};
@@ -18,8 +17,9 @@ use crate::search::second_crash::{
     add_first_crash, crash_recoveries, crash_second_lives, fails_without_loss,
 };
 use crate::search::{CrashOptions, Explain, Tally, Trial, visit};
-use crate::step::{DiskStep, InjectedError};
-use crate::subject::{StateVerdict, Subject};
+use elara_diagnosis::finding::{CrashFinding, Mistake};
+use elara_diagnosis::step::{DiskStep, InjectedError};
+use elara_diagnosis::subject::{StateVerdict, Subject};
 
 /// The number of acknowledgements after an injected error at which power fails, besides the end.
 const ACKNOWLEDGEMENTS_AFTER_ERROR: usize = 2;

@@ -21,12 +21,12 @@ use elara_base::node::unsynced::{Loss, LostPart};
 use elara_base::primitives::sorted::SortedMap;
 use regex_lite::Regex;
 
-use crate::diagnosis::{CrashDiagnosis, diagnose_command};
-use crate::finding::CrashFinding;
 use crate::report::{ChosenCrash, CrashCase, FailureGroup};
 use crate::search::{CrashOptions, Explain, FailedState, Tally};
-use crate::step::masked;
-use crate::subject::Subject;
+use elara_diagnosis::diagnosis::{CrashDiagnosis, diagnose_command};
+use elara_diagnosis::finding::CrashFinding;
+use elara_diagnosis::step::masked;
+use elara_diagnosis::subject::Subject;
 
 /// The number of classes that are still diagnosed when the user wants to stop.
 const CLASSES_AFTER_STOP: usize = 2;

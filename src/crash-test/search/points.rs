@@ -11,9 +11,9 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 
 use crate::report::{ChosenCrash, Covered, CrashCase};
 use crate::search::{CrashOptions, Explain, Tally, Trial};
-use crate::states::{FurtherStates, StateSequence, take_turns};
-use crate::step::DiskStep;
-use crate::subject::{StateVerdict, Subject};
+use elara_diagnosis::states::{FurtherStates, StateSequence, take_turns};
+use elara_diagnosis::step::DiskStep;
+use elara_diagnosis::subject::{StateVerdict, Subject};
 
 /// The number of crash points of each kind that are visited before all others.
 pub(super) const FIRST_OF_KIND: usize = 3;

@@ -9,14 +9,14 @@ use std::sync::Mutex;
 use elara_base::words::losses::loss_clauses;
 
 use crate::CrashFaults;
-use crate::finding::CrashFinding;
 use crate::recording::RecordedCommand;
 use crate::report::{ChosenCrash, Covered, CrashCase, SecondStart};
 use crate::search::points::{FIRST_OF_KIND, ranked_points, test_point};
 use crate::search::{CrashOptions, Tally, Trial};
-use crate::sentences::LOSSES_MAX;
-use crate::step::DiskStep;
-use crate::subject::{StateVerdict, Subject};
+use elara_diagnosis::finding::CrashFinding;
+use elara_diagnosis::sentences::LOSSES_MAX;
+use elara_diagnosis::step::DiskStep;
+use elara_diagnosis::subject::{StateVerdict, Subject};
 
 const CANNOT_RUN_TWICE: &str = "The check also fails in a second life if the first one has ended \
     normally. The program must go on from what it finds, and the check reads the lines of both \

@@ -7,7 +7,7 @@ use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Stage;
-use elara_crash_test::subject::{Complaint, StateResult, StateVerdict};
+use elara_diagnosis::subject::{Complaint, StateResult, StateVerdict};
 use elara_run::options::RunOptions;
 use elara_run::report::{NO_UPDATE, RunReport, ViolationReport};
 use elara_scenario::Scenario;
@@ -18,10 +18,11 @@ use crate::losses::listed_outage;
 use crate::trials::{Ended, Trial, TrialVerdict, Trials};
 
 /// The trials of a diagnosis or of a crash test.
-pub(crate) type StateTrials<'a> = Trials<'a, TestedState>;
+pub type StateTrials<'a> = Trials<'a, TestedState>;
 
 /// The parts of a run that a diagnosis needs.
-pub(crate) struct TestedState {
+pub struct TestedState {
+    /// The verdict on the state.
     pub tested: StateResult,
     power_losses: Vec<NodePowerLoss>,
 }
@@ -34,6 +35,7 @@ impl TestedState {
 }
 
 impl StateTrials<'_> {
+    /// Whether the run of this scenario has the failure.
     pub fn fails(&self, scenario: &Scenario) -> bool {
         matches!(self.test(scenario, None).tested.verdict, StateVerdict::Failed(_))
     }
@@ -90,7 +92,7 @@ impl StateTrials<'_> {
 
 /// Formats a violation for the report of a crash test, with the standard error of a node whose
 /// process has ended, if there is one.
-pub(crate) fn complaint(run: &RunReport, found: &ViolationReport, message: &str) -> Complaint {
+pub fn complaint(run: &RunReport, found: &ViolationReport, message: &str) -> Complaint {
     let ended = run.symptoms.iter().find(|node| node.symptoms.has_ended);
     Complaint {
         message: format!("Violation: {message} ({}).", found.checker),

@@ -12,24 +12,27 @@ use elara_base::primitives::time::{Instant, nanos};
 use elara_base::trace::index::TracedOperation;
 use elara_base::trace::{Endpoint, Event, Fact, Stage};
 use elara_base::words::{Words, operations};
-use elara_crash_test::step::{DiskStep, DiskStepKind};
+use elara_diagnosis::step::{DiskStep, DiskStepKind};
 use elara_explanation::servers::sent_answer;
 use elara_run::report::RunReport;
 use elara_simulation::world::fault::Trigger;
 
 /// A trigger counts from a round time shortly before its step, so that edits of the run before that
 /// time seldom move it.
-pub(crate) const ARMING_UNIT: Duration = Duration::from_millis(1);
+pub const ARMING_UNIT: Duration = Duration::from_millis(1);
 
 /// The position of a step in its run.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct StepMoment {
+pub struct StepMoment {
+    /// The node that takes the step.
     pub node: NodeId,
+    /// Its time.
     pub at: Instant,
     /// The number of its event.
     pub event: u64,
     /// A fault that is due at `armed_at` with this trigger begins right after the step.
     pub trigger: Trigger,
+    /// See `trigger`.
     pub armed_at: Instant,
     /// Whether the step sends an answer to a client.
     pub is_reply: bool,
@@ -51,7 +54,7 @@ struct NodeCounts<'a> {
 
 /// The steps after which a crash test may cut the power: the disk operations, replies and messages
 /// of all nodes before the final recovery phase, in order. The run must have its events.
-pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
+pub fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
     let words = run.words();
     let has_client_programs = run.overview.host().has_client_programs;
     let answers = answers(&words, has_client_programs);

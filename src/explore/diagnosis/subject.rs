@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use elara_base::node::unsynced::{Loss, Unsynced};
 use elara_base::primitives::time::Instant;
-use elara_crash_test::step::DiskStep;
-use elara_crash_test::subject::{CrashPoint, StateResult, StateVerdict, Subject};
+use elara_diagnosis::step::DiskStep;
+use elara_diagnosis::subject::{CrashPoint, StateResult, StateVerdict, Subject};
 use elara_run::options::RunOptions;
 use elara_run::programs::source_location_of_disk_call;
 use elara_scenario::Scenario;
@@ -21,11 +21,11 @@ use crate::losses::power_failure;
 use crate::shrink::times::end_at;
 
 /// In a search, the time for which nodes are without power.
-pub(crate) const OUTAGE: Duration = Duration::from_millis(100);
+pub const OUTAGE: Duration = Duration::from_millis(100);
 
 /// The purpose of a [`ScenarioSubject`].
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SubjectMode {
+pub enum SubjectMode {
     /// The diagnosis of one node. The other nodes lose what the scenario lists.
     Diagnosis,
     /// Like `Diagnosis`, but after the last step the power fails at its original moment, which the
@@ -39,15 +39,18 @@ pub(crate) enum SubjectMode {
 
 /// A power failure of a scenario, and the steps after which it may happen. Losses are those of the
 /// node of the last step.
-pub(crate) struct ScenarioSubject<'a> {
+pub struct ScenarioSubject<'a> {
+    /// The runs that test its states.
     pub trials: &'a StateTrials<'a>,
     /// Its power failures list the losses of all nodes that they may hit.
     pub scenario: Scenario,
     /// The index of the power failure among the faults.
     pub fault: usize,
+    /// The purpose of its tests.
     pub mode: SubjectMode,
     /// For each of the `steps`, its position in the run.
     pub moments: Vec<StepMoment>,
+    /// The steps after which the power may fail.
     pub steps: Vec<DiskStep>,
 }
 

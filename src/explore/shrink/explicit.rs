@@ -9,7 +9,7 @@ use std::time::Duration;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_crash_test::reduction::{Granularity, reduce};
+use elara_diagnosis::reduction::{Granularity, reduce};
 use elara_run::options::RunOptions;
 use elara_run::run_valid;
 use elara_scenario::Scenario;
@@ -97,7 +97,7 @@ pub(super) fn fix_roles(shrinker: &mut Shrinker<'_>) {
 
 /// Gives each fault a fixed random stream, so that its draws stay the same when other faults are
 /// removed.
-pub(crate) fn fix_stream_ids(scenario: &mut Scenario) {
+pub fn fix_stream_ids(scenario: &mut Scenario) {
     assign_stream_ids(&mut scenario.faults);
 }
 

@@ -124,7 +124,7 @@ fn healed_at(scenario: &Scenario, healing: Duration) -> Option<Scenario> {
 }
 
 /// Sets the length of a scenario, and removes the faults and the operations that come later.
-pub(crate) fn end_at(scenario: &mut Scenario, duration: Duration) {
+pub fn end_at(scenario: &mut Scenario, duration: Duration) {
     let end = Instant::ZERO + duration;
     scenario.duration = duration;
     scenario.faults.retain(|fault| fault.at <= end);

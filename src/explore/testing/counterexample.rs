@@ -8,11 +8,11 @@ use std::time::{Duration, Instant as WallClock};
 use std::{env, fs, io, process, thread};
 
 use elara_base::command_line::quoted;
-use elara_crash_test::this_test::{command_of_this_test, test_name};
 use elara_explanation::Explanation;
 use elara_run::RunError;
 use elara_run::report::{NodeSymptoms, RunReport};
 use elara_run::systems::System;
+use elara_run::this_test::{command_of_this_test, test_name};
 use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::diagnosis::Effort;

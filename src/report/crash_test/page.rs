@@ -1,7 +1,7 @@
 //! The page of a crash test: one HTML file in the style of the other pages. It needs no script.
 
-use elara_crash_test::finding::ShownStep;
 use elara_crash_test::report::{Covered, CrashReport, FailureGroup};
+use elara_diagnosis::finding::ShownStep;
 
 use crate::crash_test::{check_output, conditions, finding, known, safe, sentences, subject};
 use crate::page::STYLE;

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::{env, thread};
 
 use elara::crash_test::{CrashTest, FileSystem};
-use elara_crash_test::finding::Mistake;
+use elara_diagnosis::finding::Mistake;
 use elara_run::report::RunVerdict;
 use temp_dir::TempDir;
 

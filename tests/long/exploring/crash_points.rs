@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use elara::crash_test::FileSystem;
+use elara_crash_test::scenario::{ScenarioCrashReport, crash_test_scenario};
 use elara_crash_test::search::CrashOptions;
-use elara_explore::diagnosis::crash_points::{ScenarioCrashReport, crash_test_scenario};
 use elara_run::report::RunVerdict;
 use elara_run::systems::shipped;
 

@@ -85,7 +85,11 @@ pub fn documentation(scenarios: &[(String, ScenarioFile)]) -> BTreeMap<String, S
 /// that follows a `CODE_MARK` line, without attributes. It is empty if there is none.
 fn code(pattern: &Pattern) -> String {
     let mut functions = Vec::new();
-    let mut lines = pattern.source.lines();
+    // The write-ahead log shares its code with the journal for users' nodes.
+    let is_shared = pattern.source.contains("pub use elara_kit::log_format::*;");
+    let source =
+        if is_shared { include_str!("../../../src/kit/log_format.rs") } else { pattern.source };
+    let mut lines = source.lines();
     while let Some(indent) = lines.find_map(|line| line.strip_suffix(CODE_MARK)) {
         let unindented = lines.by_ref().map(|line| line.strip_prefix(indent).unwrap_or(line));
         let body =

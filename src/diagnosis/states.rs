@@ -55,13 +55,14 @@ pub enum SectorWrites {
 }
 
 /// The sequence of the states of one crash point, each as a list of losses.
-pub(crate) struct StateSequence<'a> {
+pub struct StateSequence<'a> {
     space: StateSpace<'a>,
     steps: &'a [DiskStep],
 }
 
 /// The states that follow the [first ones](StateSequence::first).
-pub(crate) struct FurtherStates {
+pub struct FurtherStates {
+    /// The losses of each state.
     pub lists: Vec<Vec<Loss>>,
     /// An upper bound of the number that follow these; it saturates. Only 0 is exact.
     pub untried: u64,
@@ -207,9 +208,7 @@ fn pairs(losses: Vec<Loss>) -> Lists<'static> {
 }
 
 /// The first item of each iterator, then the second of each, and so on.
-pub(crate) fn take_turns<I: Iterator>(
-    all: impl Iterator<Item = I>,
-) -> impl Iterator<Item = I::Item> {
+pub fn take_turns<I: Iterator>(all: impl Iterator<Item = I>) -> impl Iterator<Item = I::Item> {
     let mut queue: VecDeque<I> = all.collect();
     iter::from_fn(move || {
         loop {

@@ -15,8 +15,8 @@
 //!
 //! Source: Alagappan et al., *Protocol-Aware Recovery for Consensus-Based Storage*, FAST 2018.
 
-use crate::write_ahead_log::LogTail;
-use crate::write_ahead_log::record::{ALIGNMENT, IntactRecord, framed_bytes};
+use crate::log_format::LogTail;
+use crate::log_format::record::{ALIGNMENT, IntactRecord, framed_bytes};
 
 /// How a log ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,8 +69,8 @@ mod tests {
     use elara_base::primitives::ids::{Generation, LogIndex};
 
     use super::*;
-    use crate::write_ahead_log::tests::{log, replayed};
-    use crate::write_ahead_log::{LAG_UNKNOWN, RecordView};
+    use crate::log_format::tests::{log, replayed};
+    use crate::log_format::{LAG_UNKNOWN, RecordView};
 
     #[test]
     fn a_missing_durable_record_is_damage() {

@@ -76,7 +76,8 @@ impl DiskStep {
         Some(Self::of_call(kind, error, file))
     }
 
-    pub(crate) fn of_call(kind: DiskStepKind, error: Option<DiskError>, file: &DiskFile) -> Self {
+    /// The step of a call on this file, which has failed with `error` if there is one.
+    pub fn of_call(kind: DiskStepKind, error: Option<DiskError>, file: &DiskFile) -> Self {
         Self {
             kind,
             path: file.path.clone(),

@@ -9,7 +9,7 @@ use crate::step::{DiskStep, DiskStepKind, directory_name, is_separator, masked};
 use crate::subject::Complaint;
 
 /// The number of losses that an explanation names.
-pub(crate) const LOSSES_MAX: usize = 3;
+pub const LOSSES_MAX: usize = 3;
 
 /// The number of the last steps before a power failure that a finding lists, and the most that it
 /// lists in all.

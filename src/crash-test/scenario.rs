@@ -9,15 +9,15 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
+use crate::report::{CrashCase, CrashReport};
+use crate::search::{CrashOptions, DiagnosedFailure, visit};
 use elara_base::node::unsynced::FileSystem;
 use elara_base::primitives::time::Instant;
 use elara_base::words::{format_duration, with_thousands_separators};
-use elara_crash_test::diagnosis::CrashDiagnosis;
-use elara_crash_test::finding::{CrashFinding, Likeness, Mistake};
-use elara_crash_test::report::{CrashCase, CrashReport};
-use elara_crash_test::search::{CrashOptions, DiagnosedFailure, visit};
-use elara_crash_test::step::DiskStep;
-use elara_crash_test::subject::Complaint;
+use elara_diagnosis::diagnosis::CrashDiagnosis;
+use elara_diagnosis::finding::{CrashFinding, Likeness, Mistake};
+use elara_diagnosis::step::DiskStep;
+use elara_diagnosis::subject::Complaint;
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_run::report::{StopCause, ViolationReport, ViolationStatus};
@@ -27,17 +27,17 @@ use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::world::fault::{ConcreteFault, PowerFailure, ScheduledFault, Target};
 use elara_simulation::world::nemesis::HealScope;
 
-use crate::diagnosis::states::{StateTrials, complaint};
-use crate::diagnosis::steps::{self, ARMING_UNIT, StepMoment};
-use crate::diagnosis::subject::{OUTAGE, ScenarioSubject, SubjectMode};
-use crate::diagnosis::{Effort, LossCause};
-use crate::failure::{failure_scenario, file_stem, worst_violation};
-use crate::losses;
-use crate::shrink::explicit::fix_stream_ids;
-use crate::shrink::for_edits;
-use crate::shrink::forms::to_timed_scenario;
-use crate::shrink::times::end_at;
-use crate::trials::{TrialBudget, event_cost};
+use elara_explore::diagnosis::states::{StateTrials, complaint};
+use elara_explore::diagnosis::steps::{self, ARMING_UNIT, StepMoment};
+use elara_explore::diagnosis::subject::{OUTAGE, ScenarioSubject, SubjectMode};
+use elara_explore::diagnosis::{Effort, LossCause};
+use elara_explore::failure::{failure_scenario, file_stem, worst_violation};
+use elara_explore::losses;
+use elara_explore::shrink::explicit::fix_stream_ids;
+use elara_explore::shrink::for_edits;
+use elara_explore::shrink::forms::to_timed_scenario;
+use elara_explore::shrink::times::end_at;
+use elara_explore::trials::{TrialBudget, event_cost};
 
 /// Without an end, a test has about this number of crash points for nodes in Rust, and fewer for
 /// programs.

@@ -89,7 +89,7 @@ pub fn diagnose(
 
 /// Like [`diagnose`], with losses that a user reads and replays. With `keeps_apart`, the failure is
 /// not traced to an earlier one that may have another cause: that one may be accepted as known.
-pub(crate) fn diagnose_command(
+pub fn diagnose_command(
     subject: &dyn Subject,
     point: &CrashPoint,
     losses: &[Loss],

@@ -142,7 +142,7 @@ fn u64_at(bytes: &[u8], offset: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::write_ahead_log::{LogTail, append};
+    use crate::log_format::{LogTail, append};
 
     #[test]
     fn the_format_is_frozen() {
