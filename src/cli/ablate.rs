@@ -5,6 +5,8 @@
 
 #![allow(clippy::disallowed_types, reason = "the duration is measured with the wall clock")]
 
+pub mod pairs;
+
 use std::cell::RefCell;
 use std::num::NonZeroU64;
 use std::path::Path;
@@ -14,14 +16,15 @@ use clap::Args;
 use elara_base::primitives::time::nanos;
 use elara_checkers::When;
 use elara_checkers::registry::PROGRESS;
-use elara_explore::ablate::{AblateOptions, AblationReport, AblationRow, ablate as run_pairs};
 use elara_report::Exit;
+use elara_report::ablate::{AblationReport, AblationRow};
 use elara_run::pool::Pool;
 use elara_run::systems::System;
 use elara_scenario::book::PATTERNS;
 use elara_scenario::expectations::PairedRun;
 use elara_scenario::{KnownName, Scenario, ScenarioFile, did_you_mean};
 
+use crate::ablate::pairs::{AblateOptions, ablate as run_pairs};
 use crate::arguments::sweep::parse_jobs;
 use crate::arguments::{Format, OUTPUT, Verbosity};
 use crate::program::Program;

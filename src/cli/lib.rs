@@ -55,11 +55,13 @@ use elara_run::RunError;
 use elara_run::systems::System;
 use elara_scenario::ScenarioError;
 
+// For the tests, which call these without the command line.
 use crate::arguments::{Arguments, Command};
 use crate::program::Program;
 use crate::shipped::Shipped;
 use crate::terminal::Terminal;
 use crate::trust::Trust;
+pub use crate::{ablate::pairs, merge::sweeps, playground::branch};
 
 /// Runs the whole command line for these systems: `run`, `sweep`, `shrink`, `replay`, and
 /// everything else that `elara --help` shows.

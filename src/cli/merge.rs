@@ -1,15 +1,17 @@
 //! `elara merge`: merges the results of the shards of a sweep or a crash test.
 
+pub mod sweeps;
+
 use std::fmt::Display;
 use std::path::Path;
 
 use elara_crash_test::report::CrashReport;
-use elara_explore::merge::{self, ShardReport};
 use elara_report::Exit;
 use elara_report::crash_test::CrashAdvice;
 use serde_json::Value;
 
 use crate::arguments::sweep::MergeArguments;
+use crate::merge::sweeps::ShardReport;
 use crate::program::Program;
 use crate::{Failure, crash_test, files, sweep};
 
@@ -49,7 +51,7 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
     for index in 0..scenario_count {
         let shards: Vec<ShardReport> =
             sweeps_by_file.iter().map(|sweeps| sweeps[index].clone()).collect();
-        let report = merge::merge(&shards).map_err(Failure::Other)?;
+        let report = sweeps::merge(&shards).map_err(Failure::Other)?;
 
         for (ShardReport { file, report }, sweeps) in shards.iter().zip(&shard_rows) {
             let rows = &sweeps[index];
@@ -61,7 +63,7 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
                 ));
             }
         }
-        if let Some(notice) = merge::fingerprint_notice(&shards) {
+        if let Some(notice) = sweeps::fingerprint_notice(&shards) {
             program.terminal.notice(&notice);
         }
 

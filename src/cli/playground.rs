@@ -3,6 +3,7 @@
 //! The page sends a [`request`] for each run. A separate process answers it: a child of the server,
 //! or, on the static site, this program as WebAssembly.
 
+pub mod branch;
 mod catalog;
 #[cfg(not(target_family = "wasm"))]
 mod http;

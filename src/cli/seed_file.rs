@@ -1,12 +1,14 @@
 //! The failing seeds of a scenario file are saved beside it: those of `x.json` in `x.seeds.jsonl`.
 
+mod format;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use elara_base::system::inputs::Fingerprint;
-use elara_explore::remembered::{self, Remembered};
 use elara_explore::summary::SweepReport;
 
+use crate::seed_file::format::Remembered;
 use crate::{Failure, files};
 
 /// The file with the failing seeds of one scenario.
@@ -31,11 +33,11 @@ impl SeedFile {
     pub fn add(&self, sweep: &SweepReport) -> Result<(), Failure> {
         // Another shard may have changed the file meanwhile.
         let saved = self.read()?;
-        let all = remembered::with_failures(&saved, &sweep.failures, &sweep.fingerprint);
+        let all = format::with_failures(&saved, &sweep.failures, &sweep.fingerprint);
         if all == saved {
             return Ok(());
         }
-        files::write_atomically(&self.path, &remembered::render(&all))
+        files::write_atomically(&self.path, &format::render(&all))
     }
 
     /// A notice if a saved seed failed with other installed programs or libraries than `current`
@@ -54,7 +56,7 @@ impl SeedFile {
             return Ok(Vec::new());
         }
         let file = self.path.display();
-        remembered::parse(&files::read_text(&self.path)?).map_err(|(line, problem)| {
+        format::parse(&files::read_text(&self.path)?).map_err(|(line, problem)| {
             let example = r#"{"seed": 7, "checker": "durability", "elara": "0.1.0"}"#;
             Failure::Other(format!("{file}:{line}: {problem}; write {example}, or remove the line"))
         })

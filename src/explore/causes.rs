@@ -295,7 +295,7 @@ pub fn group_of<'a>(
 /// Groups the failures of a sweep by their cause and by the classes of faults that they need, the
 /// worst group first. The groups have no text yet. In a `shard`, failures with different needs
 /// stay apart, because the merge of the shards may need their examples.
-pub(super) fn group(failures: &mut [Failure], shard: Option<Shard>) -> Vec<CauseReport> {
+pub fn group(failures: &mut [Failure], shard: Option<Shard>) -> Vec<CauseReport> {
     let mut ranked: Vec<&mut Failure> = failures.iter_mut().collect();
     ranked.sort_by(|one, other| (&one.cause, rank(one)).cmp(&(&other.cause, rank(other))));
 

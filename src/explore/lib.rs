@@ -5,25 +5,21 @@
 //!
 //! ```text
 //! seeds, shard, remembered seeds --> queue --> pool of threads --> runs, in order --> SweepReport
-//!                                                                       |                  |
-//!                             variations <-- shrink <-- recorded failures         merge of shards
+//!                                                                       |
+//!                             variations <-- shrink <-- recorded failures
 //! ```
 //!
-//! Paired runs (`ablate.rs`) repeat a sweep with a pattern on and off. Every search that asks
-//! whether another scenario has the same failure runs it through `trials.rs`.
+//! Every search that asks whether another scenario has the same failure runs it through
+//! `trials.rs`.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
-pub mod ablate;
 pub mod failure_text;
-pub mod branch;
 pub mod causes;
 pub mod diagnosis;
 pub mod failure;
 pub mod losses;
-pub mod merge;
 mod queue;
-pub mod remembered;
 pub mod seeds;
 pub mod summary;
 pub mod sweep;

@@ -201,7 +201,8 @@ impl CheckerRuns {
         self.is_declared && self.nothing_to_check > 0 && self.held + self.failed == 0
     }
 
-    pub(super) fn add(&mut self, other: &Self) {
+    /// Adds the runs of another shard.
+    pub fn add(&mut self, other: &Self) {
         self.is_declared |= other.is_declared;
         self.held += other.held;
         self.failed += other.failed;
@@ -358,7 +359,7 @@ impl SweepReport {
     /// Adds runs with this reason. Reasons that differ only in numbers and names are counted
     /// together, with the text of the smallest seed. If there are too many, the last one in
     /// alphabetical order is dropped, so the result does not depend on the order of the runs.
-    pub(super) fn add_unknown_reason(&mut self, reason: &str, mut runs: UnknownReason) {
+    pub fn add_unknown_reason(&mut self, reason: &str, mut runs: UnknownReason) {
         let all = &mut self.unknown_because;
         let template = mask_details(reason);
         let mut words = reason.to_owned();

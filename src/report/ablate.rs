@@ -1,14 +1,95 @@
-//! The report of paired runs as text: a row for each pattern that was switched off, with its naive
-//! replacement and the command that shows the violation.
+//! The report of paired runs, and its text: a row for each pattern that was switched off, with its
+//! naive replacement and the command that shows the violation.
 //!
 //! Each row *pairs* runs of one scenario: those with the pattern must pass, and one without it must
 //! fail.
 
-use elara_explore::ablate::{AblationReport, AblationRow};
+use elara_base::primitives::sorted::SortedSet;
+use serde::Serialize;
 
 use crate::text::{
     ColorMode, Detail, Style, TextColor, count_of, with_thousands_separators, wrapped,
 };
+
+/// All paired runs: the JSON document of `elara ablate`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct AblationReport {
+    /// The version of elara.
+    pub elara: String,
+    /// One row for each entry of a scenario's `ablations`.
+    pub rows: Vec<AblationRow>,
+    /// Whether it was interrupted, so that rows are missing.
+    pub interrupted: bool,
+    /// Whether all rows are present and as expected.
+    pub as_expected: bool,
+    /// The duration, in nanoseconds. The only field that differs between identical runs.
+    pub wall_ns: u64,
+}
+
+/// The result of one paired run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct AblationRow {
+    /// The pattern; the first one if several are off.
+    pub pattern: String,
+    /// The system's name.
+    pub system: String,
+    /// The scenario's name.
+    pub scenario: String,
+    /// The patterns that are off.
+    pub off: Vec<String>,
+    /// The naive design that replaces them.
+    pub naive: String,
+    /// The checkers of which one must find a violation.
+    pub violates: Vec<String>,
+    /// The maximal number of seeds to try with the patterns off.
+    pub within_seeds: u64,
+    /// The runs with every pattern on.
+    pub on: RunsWithPattern,
+    /// The first violation by one of these checkers with the patterns off; `None` if none was
+    /// found.
+    pub off_result: Option<RunWithoutPattern>,
+    /// Other checkers that found violations with the patterns off.
+    pub also: SortedSet<String>,
+    /// Whether every run with all patterns was ok, and a violation was found without these.
+    pub as_expected: bool,
+}
+
+/// The runs with every pattern on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct RunsWithPattern {
+    /// The number of runs.
+    pub runs: u64,
+    /// Runs with a violation.
+    pub violations: u64,
+    /// Runs with an unknown verdict.
+    pub unknown: u64,
+    /// Seeds whose repeated run was different.
+    pub not_deterministic: Vec<u64>,
+    /// The first problem; empty if there is none.
+    pub problem: String,
+}
+
+/// The run that shows what a pattern prevents.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct RunWithoutPattern {
+    /// The number of runs until it was found.
+    pub runs_to_find: u64,
+    /// Its seed.
+    pub seed: u64,
+    /// The checker that found the violation.
+    pub checker: String,
+    /// The violation, in one sentence.
+    pub message: String,
+    /// The command that repeats it; empty if there is none.
+    pub replay: String,
+    /// How its repetition has differed, if it has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub difference: Option<String>,
+}
 
 /// The report of paired runs.
 #[must_use]

@@ -1,7 +1,7 @@
 //! Reports as JSON documents.
 
+use crate::ablate::AblationReport;
 use elara_crash_test::report::CrashReport;
-use elara_explore::ablate::AblationReport;
 use elara_history_check::CheckReport;
 use elara_run::report::{RunReport, RunVerdict};
 use serde::Serialize;

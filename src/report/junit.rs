@@ -9,9 +9,9 @@
 //! text repeats it. It also keeps only one case of each name, so names are unique. Jenkins takes
 //! the part before the last dot of a class for its package.
 
+use crate::ablate::{AblationReport, RunWithoutPattern};
 use elara_crash_test::report::CrashReport;
 use elara_explanation::Explanation;
-use elara_explore::ablate::{AblationReport, RunWithoutPattern};
 use elara_explore::causes::CauseReport;
 use elara_explore::failure::Failure;
 use elara_explore::failure_text::FailureText;

@@ -38,7 +38,7 @@ mod timeline;
 pub mod trace;
 mod xml;
 
-use elara_explore::ablate::{AblationReport, AblationRow};
+use crate::ablate::{AblationReport, AblationRow};
 use elara_explore::summary::SweepReport;
 use elara_history_check::CheckReport;
 use elara_run::report::{RunReport, RunVerdict};

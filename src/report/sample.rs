@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::ablate::{AblationReport, AblationRow, RunWithoutPattern, RunsWithPattern};
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Event, Fact, FaultKind, Health, LinkSet, Stage, Stop};
 use elara_checkers::Severity;
 use elara_checkers::metrics::{Latency, Metrics, Ratio, ServiceMetrics, TimeSpan};
-use elara_explore::ablate::{AblationReport, AblationRow, RunWithoutPattern, RunsWithPattern};
 use elara_explore::causes::CauseReport;
 use elara_explore::failure::Failure;
 use elara_explore::failure_text::FailureText;

@@ -6,7 +6,6 @@
 use std::io::{self, Write, stdin, stdout};
 
 use elara_base::primitives::time::Instant;
-use elara_explore::branch::{Action, branch};
 use elara_report::page;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
@@ -14,6 +13,7 @@ use elara_run::run_on;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::playground::branch::{Action, branch};
 use crate::program::{Program, with_program_name};
 use crate::{Failure, compare, run};
 

@@ -2,10 +2,11 @@
 
 use std::process::Command;
 
-use elara_explore::ablate::{AblateOptions, AblationReport, ablate};
+use elara_cli::pairs::{AblateOptions, ablate};
 use elara_explore::seeds::Seeds;
 use elara_explore::sweep::{SweepOptions, sweep};
 use elara_explore::testing::{ShrinkBudget, check_case};
+use elara_report::ablate::AblationReport;
 use elara_report::text::{Detail, Style};
 use elara_report::{self as report, junit};
 use elara_run::systems::shipped;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use elara::prelude::*;
 use elara_base::primitives::time::LocalTime;
-use elara_explore::merge::{ShardReport, merge};
+use elara_cli::sweeps::{ShardReport, merge};
 use elara_explore::seeds::{Seeds, Shard};
 use elara_explore::summary::SweepReport;
 use elara_explore::sweep::{SweepOptions, sweep};

@@ -8,7 +8,7 @@ use elara_base::node::context::Context;
 use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::random::Probability;
 use elara_base::system::{Ablation, Description};
-use elara_explore::ablate::{AblateOptions, ablate};
+use elara_cli::pairs::{AblateOptions, ablate};
 use elara_run::systems::System;
 use elara_scenario::expectations::PairedRun;
 use elara_scenario::systems::SystemChoice;

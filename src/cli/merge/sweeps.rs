@@ -6,9 +6,9 @@
 use elara_base::primitives::sorted::SortedMap;
 use elara_run::report::Tolerance;
 
-use crate::causes::{CauseReport, group};
-use crate::seeds::Shard;
-use crate::summary::{Stopped, SweepReport, UnknownReason};
+use elara_explore::causes::group;
+use elara_explore::seeds::Shard;
+use elara_explore::summary::{Stopped, SweepReport, UnknownReason};
 
 /// The report of one shard, and its file.
 #[derive(Clone, Debug)]
@@ -48,11 +48,9 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
         let mut groups = reports.iter().flat_map(|shard| &shard.report.causes);
         // The example is missing only if somebody has edited a report.
         if let Some(original) = groups.find(|group| group.example.seed == cause.example.seed) {
-            *cause = CauseReport {
-                runs: cause.runs,
-                example: cause.example.clone(),
-                ..original.clone()
-            };
+            let regrouped = std::mem::replace(cause, original.clone());
+            cause.runs = regrouped.runs;
+            cause.example = regrouped.example;
         }
     }
     Ok(merged)

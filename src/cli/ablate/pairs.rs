@@ -13,6 +13,7 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use elara_base::primitives::sorted::SortedSet;
 use elara_explanation::Explanation;
+use elara_report::ablate::{AblationRow, RunWithoutPattern, RunsWithPattern};
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::report::{RunReport, ViolationReport};
@@ -20,12 +21,11 @@ use elara_run::systems::System;
 use elara_run::{RunError, run_until};
 use elara_scenario::expectations::PairedRun;
 use elara_scenario::{Annotations, Scenario, ScenarioFile};
-use serde::Serialize;
 
-use crate::failure_text::rerun_with_trace;
-use crate::seeds::Seeds;
-use crate::summary::{Stopped, SweepReport};
-use crate::sweep::{SweepObserver, SweepOptions, sweep_with_observer};
+use elara_explore::failure_text::rerun_with_trace;
+use elara_explore::seeds::Seeds;
+use elara_explore::summary::{Stopped, SweepReport};
+use elara_explore::sweep::{SweepObserver, SweepOptions, sweep_with_observer};
 
 /// The default number of seeds to run with every pattern on.
 pub const SEEDS_DEFAULT: u64 = 20;
@@ -55,86 +55,6 @@ impl Default for AblateOptions<'_> {
             ended: &|| {},
         }
     }
-}
-
-/// All paired runs: the JSON document of `elara ablate`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct AblationReport {
-    /// The version of elara.
-    pub elara: String,
-    /// One row for each entry of a scenario's `ablations`.
-    pub rows: Vec<AblationRow>,
-    /// Whether it was interrupted, so that rows are missing.
-    pub interrupted: bool,
-    /// Whether all rows are present and as expected.
-    pub as_expected: bool,
-    /// The duration, in nanoseconds. The only field that differs between identical runs.
-    pub wall_ns: u64,
-}
-
-/// The result of one paired run.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct AblationRow {
-    /// The pattern; the first one if several are off.
-    pub pattern: String,
-    /// The system's name.
-    pub system: String,
-    /// The scenario's name.
-    pub scenario: String,
-    /// The patterns that are off.
-    pub off: Vec<String>,
-    /// The naive design that replaces them.
-    pub naive: String,
-    /// The checkers of which one must find a violation.
-    pub violates: Vec<String>,
-    /// The maximal number of seeds to try with the patterns off.
-    pub within_seeds: u64,
-    /// The runs with every pattern on.
-    pub on: RunsWithPattern,
-    /// The first violation by one of these checkers with the patterns off; `None` if none was
-    /// found.
-    pub off_result: Option<RunWithoutPattern>,
-    /// Other checkers that found violations with the patterns off.
-    pub also: SortedSet<String>,
-    /// Whether every run with all patterns was ok, and a violation was found without these.
-    pub as_expected: bool,
-}
-
-/// The runs with every pattern on.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct RunsWithPattern {
-    /// The number of runs.
-    pub runs: u64,
-    /// Runs with a violation.
-    pub violations: u64,
-    /// Runs with an unknown verdict.
-    pub unknown: u64,
-    /// Seeds whose repeated run was different.
-    pub not_deterministic: Vec<u64>,
-    /// The first problem; empty if there is none.
-    pub problem: String,
-}
-
-/// The run that shows what a pattern prevents.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct RunWithoutPattern {
-    /// The number of runs until it was found.
-    pub runs_to_find: u64,
-    /// Its seed.
-    pub seed: u64,
-    /// The checker that found the violation.
-    pub checker: String,
-    /// The violation, in one sentence.
-    pub message: String,
-    /// The command that repeats it; empty if there is none.
-    pub replay: String,
-    /// How its repetition has differed, if it has.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub difference: Option<String>,
 }
 
 /// Tests that a system needs its design patterns: runs the same seeds with a pattern switched off,

@@ -6,7 +6,7 @@
 use elara_base::system::inputs::Fingerprint;
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Failure;
+use elara_explore::failure::Failure;
 
 /// A seed that has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
