@@ -7,13 +7,13 @@ use elara_explanation::Explanation;
 use elara_run::RunError;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, Repetition};
-use elara_run::report::RunReport;
+use elara_run::report::{NodeSymptoms, RunReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 
 use crate::diagnosis::{Effort, add_diagnosis};
 use crate::failure::{first_broken, worst_violation};
-use crate::shrink::Shrunk;
+use crate::shrink::{ShrinkError, ShrinkOptions, Shrunk, SmallestFailure};
 
 /// The problem of a run that was expected to have a violation.
 const NOT_FOUND: &str = "the expected violation was not found";
@@ -34,19 +34,67 @@ pub struct FailureText {
     pub diagnosis: Vec<String>,
 }
 
-impl FailureText {
-    /// Repeats a run of this scenario with a trace, and explains it. If the repetition differs,
-    /// `run` records that, and the text has the checkers' own words. `stop` can only end the
-    /// further runs of the diagnosis.
+/// A failure as a test or a sweep shows it.
+pub(crate) struct Counterexample {
+    /// The text of the shrunk run if there is one, and otherwise that of the original run.
+    pub text: FailureText,
+    pub shrunk: Option<Shrunk>,
+}
+
+impl Counterexample {
+    /// Records and explains the `smallest` form of a failing run of this scenario, or else explains
+    /// the run itself. `run` notes if it proves not to be deterministic.
     ///
     /// # Errors
     /// If this machine can no longer run the nodes.
-    pub fn repeating(
+    pub fn of(
+        system: &dyn System,
+        scenario: &Scenario,
+        run: &mut RunReport,
+        smallest: Option<SmallestFailure>,
+        options: &ShrinkOptions<'_>,
+    ) -> Result<Self, RunError> {
+        let options = &ShrinkOptions { command: run.replay.clone(), checker: None, ..*options };
+        if let Some(smallest) = smallest
+            && let Some(shrunk) = ShrinkError::recover(smallest.record(system, options), run)?
+        {
+            let mut text = FailureText::of(&shrunk.report, Some(&shrunk.explanation));
+            text.explanation.extend(broken_node_lines(&shrunk.report));
+            text.explanation.extend(shrunk.comparison());
+            return Ok(Self { text, shrunk: Some(shrunk) });
+        }
+
+        let mut text = FailureText::explaining(system, scenario, run, options.stop)?;
+        text.explanation.extend(broken_node_lines(run));
+        Ok(Self { text, shrunk: None })
+    }
+}
+
+/// The state of a program that is broken, and the end of its standard error.
+fn broken_node_lines(run: &RunReport) -> Vec<String> {
+    // The nodes run the same code, so one is enough: the first with the longest standard error.
+    let broken = run.symptoms.iter().rev().max_by_key(|node| node.symptoms.standard_error.len());
+    let Some(NodeSymptoms { node, symptoms }) = broken else { return Vec::new() };
+
+    let mut lines = vec![format!("{node} {}.", symptoms.state)];
+    lines.extend(symptoms.standard_error.iter().map(|line| format!("  | {line}")));
+    lines
+}
+
+impl FailureText {
+    /// Explains a run of this scenario. Without a trace, the run is repeated with one. If that
+    /// repetition differs, `run` records it, and the text has the checkers' own words. `stop` can
+    /// only end the further runs of the diagnosis.
+    fn explaining(
         system: &dyn System,
         scenario: &Scenario,
         run: &mut RunReport,
         stop: &(dyn Fn() -> bool + Sync),
     ) -> Result<Self, RunError> {
+        // A replay has its trace, and must not run the user's code again.
+        if !run.recording.trace.is_empty() {
+            return Ok(Self::of(run, Explanation::of_first(scenario, run).as_ref()));
+        }
         let Some(traced) = rerun_with_trace(system, scenario, run)? else {
             return Ok(Self::of(run, None));
         };
@@ -56,13 +104,6 @@ impl FailureText {
             add_diagnosis(system, scenario, &traced, explanation, Effort::Brief, stop)?;
         }
         Ok(Self::of(&traced, explanation.as_ref()))
-    }
-
-    /// The text of a shrunk run, which ends with a comparison to the original one.
-    pub(crate) fn of_shrunk(shrunk: &Shrunk) -> Self {
-        let mut text = Self::of(&shrunk.report, Some(&shrunk.explanation));
-        text.explanation.extend(shrunk.comparison());
-        text
     }
 
     /// The text of a run with its trace and its explanation. Without an explanation, it has the

@@ -66,7 +66,7 @@ use elara_run::pool::Pool;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, StopCause, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
-use elara_run::{expand, minimize, run_valid};
+use elara_run::{RunError, expand, minimize, run_valid};
 use elara_scenario::checkers::checks_performance;
 use elara_scenario::expectations::{Checks, FailureId, RecordedFailure};
 use elara_scenario::{Scenario, ScenarioFile};
@@ -285,7 +285,7 @@ pub(crate) struct SmallestFailure {
 impl SmallestFailure {
     /// Shrinks the failure of a scenario within the limits of `options`. With a brief effort, the
     /// search also ends after a fixed amount of work.
-    pub fn find(
+    fn find(
         system: &dyn System,
         file: &ScenarioFile,
         options: &ShrinkOptions<'_>,
@@ -347,6 +347,19 @@ impl SmallestFailure {
             verdict: run.verdict,
             violated,
         })
+    }
+
+    /// Shrinks a failing run of this scenario. `None` if that is stopped at once, or if the run
+    /// proves not to be deterministic, which `run` then notes.
+    pub fn of_run(
+        system: &dyn System,
+        scenario: &Scenario,
+        run: &mut RunReport,
+        options: &ShrinkOptions<'_>,
+        effort: Effort,
+    ) -> Result<Option<Self>, RunError> {
+        let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..scenario.clone() };
+        ShrinkError::recover(Self::find(system, &run.file_of(scenario), options, effort), run)
     }
 
     /// Its run, until the violation.

@@ -22,8 +22,8 @@ use elara_simulation::world::fault::FaultClass;
 use crate::causes::{CauseReport, Samples, Shown, group};
 use crate::diagnosis::Effort;
 use crate::failure::{fault_classes, has_faults};
-use crate::failure_text::FailureText;
-use crate::shrink::{ShrinkError, ShrinkOptions, ShrinkProgress, Shrunk, SmallestFailure};
+use crate::failure_text::{Counterexample, FailureText};
+use crate::shrink::{ShrinkOptions, ShrinkProgress, SmallestFailure};
 use crate::summary::{Stopped, SweepReport};
 use crate::sweep::AbortedSweep;
 
@@ -134,34 +134,19 @@ impl Findings<'_> {
         sample: &mut Sample,
         options: &ShrinkOptions<'_>,
     ) -> Result<FailureText, RunError> {
-        let Some(shrunk) = self.shrink_example(sample, options)? else {
-            let run = &mut sample.run;
-            return FailureText::repeating(self.system, self.scenario, run, options.stop);
-        };
+        let Self { system, scenario, .. } = *self;
+        let mut smallest = None;
+        if self.shrinks && sample.can_be_shrunk() {
+            if !sample.is_shrunk && !(options.stop)() {
+                shrink_briefly(system, scenario, sample, options)?;
+            }
+            smallest = sample.smallest.take();
+        }
 
-        let text = FailureText::of_shrunk(&shrunk);
-        self.report.shrunk.insert(sample.run.seed, shrunk);
+        let Counterexample { text, shrunk } =
+            Counterexample::of(system, scenario, &mut sample.run, smallest, options)?;
+        self.report.shrunk.extend(shrunk.map(|shrunk| (sample.run.seed, shrunk)));
         Ok(text)
-    }
-
-    /// The record of an example's shrunk run; `None` if it is not shrunk.
-    fn shrink_example(
-        &self,
-        sample: &mut Sample,
-        options: &ShrinkOptions<'_>,
-    ) -> Result<Option<Shrunk>, RunError> {
-        if !self.shrinks || !sample.can_be_shrunk() {
-            return Ok(None);
-        }
-
-        let command = sample.run.replay.clone();
-        let options = &ShrinkOptions { command, checker: None, ..*options };
-        if !sample.is_shrunk && !(options.stop)() {
-            shrink_briefly(self.system, self.scenario, sample, options)?;
-        }
-
-        let Some(smallest) = sample.smallest.take() else { return Ok(None) };
-        ShrinkError::recover(smallest.record(self.system, options), &mut sample.run)
     }
 }
 
@@ -173,10 +158,7 @@ fn shrink_briefly(
     options: &ShrinkOptions<'_>,
 ) -> Result<(), RunError> {
     let run = &mut sample.run;
-    let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..scenario.clone() };
-    let found = SmallestFailure::find(system, &run.file_of(scenario), options, Effort::Brief);
-
-    if let Some(found) = ShrinkError::recover(found, run)?
+    if let Some(found) = SmallestFailure::of_run(system, scenario, run, options, Effort::Brief)?
         && sample.smallest.as_ref().is_none_or(|earlier| earlier.runs() <= found.runs())
     {
         sample.smallest = Some(found);

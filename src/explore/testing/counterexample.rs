@@ -8,17 +8,16 @@ use std::time::{Duration, Instant as WallClock};
 use std::{env, fs, io, process, thread};
 
 use elara_base::command_line::quoted;
-use elara_explanation::Explanation;
 use elara_run::RunError;
-use elara_run::report::{NodeSymptoms, RunReport};
+use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_run::this_test::{command_of_this_test, test_name};
 use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::diagnosis::Effort;
 use crate::failure::{failure_scenario, file_name};
-use crate::failure_text::{FailureText, announcement};
-use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, SmallestFailure};
+use crate::failure_text::{Counterexample, FailureText, announcement};
+use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkOptions, Shrunk, SmallestFailure};
 use crate::testing::{
     COMMAND_VARIABLE, FOLDER, RECORD_VARIABLE, SEED_VARIABLE, chosen_record, chosen_seed,
     print_notice,
@@ -52,16 +51,23 @@ pub(super) fn report(
     }
 
     run.replay = test_command(SEED_VARIABLE, &run.seed.to_string());
-    let shrunk = try_shrink(system, scenario, &mut run, budget);
-    let mut lines = match &shrunk {
-        Ok(Some(shrunk)) => shrunk_lines(shrunk),
-        _ => explain_run(system, scenario, &mut run),
+    let may_shrink = budget.runs > 0 && chosen_seed().is_none() && run.difference.is_none();
+    let (mut lines, shrunk) = if may_shrink {
+        match shrink_within(system, scenario, &mut run, budget) {
+            Ok(Counterexample { text, shrunk }) => (text.explanation, shrunk),
+            Err(error) => {
+                let mut lines = explain_run(system, scenario, &mut run);
+                lines.push(format!("not shrunk: {error}"));
+                (lines, None)
+            }
+        }
+    } else {
+        (explain_run(system, scenario, &mut run), None)
     };
-    lines.extend(shrunk.as_ref().err().map(|error| format!("not shrunk: {error}")));
     lines.extend(run.difference_notice());
 
     // proptest ends the message with a full stop, so a command must not come last.
-    if let Ok(Some(Shrunk { record, file_name, .. })) = shrunk {
+    if let Some(Shrunk { record, file_name, .. }) = shrunk {
         let replay = test_command(RECORD_VARIABLE, &format!("{FOLDER}/{file_name}"));
         lines.push(format!("replay: {replay}"));
         lines.push(format!("the original run: {}", run.replay));
@@ -74,76 +80,43 @@ pub(super) fn report(
     lines.join("\n")
 }
 
-/// The part of the message that explains a shrunk run.
-fn shrunk_lines(shrunk: &Shrunk) -> Vec<String> {
-    let mut lines = FailureText::of(&shrunk.report, Some(&shrunk.explanation)).explanation;
-    lines.extend(broken_node_lines(&shrunk.report));
-    lines.extend(shrunk.comparison());
-    lines
-}
-
-/// Shrinks a failing run within the budget, and notes in `run` if it proves not to be
-/// deterministic. `None` if it is not shrunk, as in a replay.
-fn try_shrink(
+/// Shrinks a failing run within the budget, and explains it.
+fn shrink_within(
     system: &dyn System,
     scenario: &Scenario,
     run: &mut RunReport,
     budget: ShrinkBudget,
-) -> Result<Option<Shrunk>, RunError> {
-    if budget.runs == 0 || chosen_seed().is_some() || run.difference.is_some() {
-        return Ok(None);
-    }
-
+) -> Result<Counterexample, RunError> {
     // Shrinking may take a minute, and the message of the test is lost if the user ends it.
     print_notice(&scenario.name, &announcement(run));
 
     let start = WallClock::now();
-    let options = ShrinkOptions {
+    let options = &ShrinkOptions {
         runs_max: budget.runs,
-        command: run.replay.clone(),
         stop: &|| start.elapsed() >= budget.time,
         ..ShrinkOptions::default()
     };
     // Each run of real servers takes seconds, and a test shows no progress.
     let effort = if scenario.host().has_slow_start() { Effort::Brief } else { Effort::Whole };
 
-    let scenario = Scenario { seed: run.seed, ..scenario.clone() };
-    let smallest = SmallestFailure::find(system, &run.file_of(scenario), &options, effort);
-    ShrinkError::recover(smallest.and_then(|smallest| smallest.record(system, &options)), run)
+    let smallest = SmallestFailure::of_run(system, scenario, run, options, effort)?;
+    Counterexample::of(system, scenario, run, smallest, options)
 }
 
-/// The explanation of a run that has a violation, and the last output of a node that is broken.
+/// The explanation of a run that has a violation, without shrinking it.
 pub(super) fn explain_run(
     system: &dyn System,
     scenario: &Scenario,
     run: &mut RunReport,
 ) -> Vec<String> {
-    let mut lines = if run.recording.trace.is_empty() {
-        match FailureText::repeating(system, scenario, run, &|| false) {
-            Ok(text) => text.explanation,
-            Err(error) => {
-                let mut lines = FailureText::of(run, None).explanation;
-                lines.push(format!("not explained: {error}"));
-                lines
-            }
+    match Counterexample::of(system, scenario, run, None, &ShrinkOptions::default()) {
+        Ok(explained) => explained.text.explanation,
+        Err(error) => {
+            let mut lines = FailureText::of(run, None).explanation;
+            lines.push(format!("not explained: {error}"));
+            lines
         }
-    } else {
-        FailureText::of(run, Explanation::of_first(scenario, run).as_ref()).explanation
-    };
-
-    lines.extend(broken_node_lines(run));
-    lines
-}
-
-/// The state of a program that is broken, and the end of its standard error.
-fn broken_node_lines(run: &RunReport) -> Vec<String> {
-    // The nodes run the same code, so one is enough: the first with the longest standard error.
-    let broken = run.symptoms.iter().rev().max_by_key(|node| node.symptoms.standard_error.len());
-    let Some(NodeSymptoms { node, symptoms }) = broken else { return Vec::new() };
-
-    let mut lines = vec![format!("{node} {}.", symptoms.state)];
-    lines.extend(symptoms.standard_error.iter().map(|line| format!("  | {line}")));
-    lines
+    }
 }
 
 /// The command that runs the current test with this environment variable.
