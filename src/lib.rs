@@ -405,7 +405,7 @@ pub mod testing {
     pub use elara_explore::testing::{expect_ok, load};
 }
 
-/// Crash-consistency tests: power fails at every step of a closure that uses real files.
+/// Crash-consistency tests: power fails at every operation of a closure that uses real files.
 ///
 /// Crash tests need Linux, and start their own test program again. So they must be in a `#[test]`
 /// or a `main`, and this example is only compiled:

@@ -1,8 +1,7 @@
 //! The checkers of a run: each observes the events that it needs, and returns a verdict at the end.
 //!
-//! A *group* is a set of replicas with one log, such as a shard; some checkers have an instance for
-//! each. A checker awaits *convergence* if the nodes must still reach some state by themselves,
-//! without the help of clients' requests.
+//! Some checkers have an instance for each replication group. A checker awaits *convergence* if the
+//! nodes must still reach some state by themselves, without the help of clients' requests.
 
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};

@@ -1,4 +1,5 @@
-//! `elara crash-test`: cuts the power at every step of a command, or of the nodes of a scenario.
+//! `elara crash-test`: cuts the power at every operation of a command, or of the nodes of a
+//! scenario.
 
 #![allow(clippy::disallowed_types, reason = "the time limit is measured with the wall clock")]
 
@@ -67,10 +68,10 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
     }
 
     let commands = commands(arguments)?;
-    if arguments.steps {
-        let steps =
-            engine::list_steps(&commands, &options, arguments.case.fail).map_err(Failure::Other)?;
-        Terminal::print(&report::render_steps(&steps))?;
+    if arguments.operations {
+        let operations = engine::list_operations(&commands, &options, arguments.case.fail)
+            .map_err(Failure::Other)?;
+        Terminal::print(&report::render_operations(&operations))?;
         return Ok(Exit::AsExpected);
     }
 
@@ -92,8 +93,8 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
     finish(&report, &CrashAdvice { native, next }, &arguments.output, program)
 }
 
-/// Cuts the power at each step of the nodes of the scenario `name`. Each bug that this finds is
-/// written to a scenario file in the current folder, for `replay` and `shrink`.
+/// Cuts the power at each operation of the nodes of the scenario `name`. Each bug that this finds
+/// is written to a scenario file in the current folder, for `replay` and `shrink`.
 fn test_scenario(
     name: &str,
     arguments: &CrashTestArguments,

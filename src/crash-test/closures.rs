@@ -20,7 +20,7 @@ use crate::closures::phase::{Closures, Outcome};
 use crate::report::{CrashCase, CrashReport};
 use crate::search::{CrashOptions, KnownMistake, crash_test, printed_path, replay_case};
 use crate::{Commands, CrashFaults};
-use elara_run::this_test::{command_of_this_test, test_name};
+use elara_explore::this_test::{command_of_this_test, test_name};
 
 /// Selects one state of one crash test. Its value is the number of the crash test, a colon, and a
 /// [`CrashCase`] as JSON.
@@ -54,7 +54,7 @@ impl<E: Display> ClosureResult for Result<(), E> {
     }
 }
 
-/// Lets power fail at every step of a closure, and checks the states that this can leave: all
+/// Lets power fail at every operation of a closure, and checks the states that this can leave: all
 /// if they are few, and otherwise the likeliest.
 ///
 /// The closures use `std::fs` or any crate. They see the real files, but all that they write stays

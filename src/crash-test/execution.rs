@@ -13,7 +13,7 @@ use elara_base::primitives::time::Instant;
 use elara_simulation::world::disk::SimulatedDisk;
 
 use crate::Commands;
-use elara_diagnosis::step::{DiskStep, InjectedErrorKind};
+use elara_diagnosis::operation::{DiskOperation, InjectedErrorKind};
 
 /// The virtual time in which the set-up and the run must end.
 const RUN_TIME_MAX: Duration = Duration::from_secs(3600);
@@ -33,7 +33,7 @@ pub(crate) struct CommandRun<'a> {
     pub start: Instant,
     pub time_max: Duration,
     pub is_recorded: bool,
-    /// Whether its lines of output are steps.
+    /// Whether its lines of output are operations.
     pub acknowledges: bool,
     pub failing: Option<FailingCall>,
     pub stop: &'a (dyn Fn() -> bool + Sync),
@@ -89,9 +89,9 @@ pub(crate) struct Execution {
     /// The number of bytes that it has written to files.
     pub bytes: u64,
     /// The last one is the end.
-    pub steps: Vec<DiskStep>,
-    /// One for each step.
-    pub marks: Vec<StepMark>,
+    pub operations: Vec<DiskOperation>,
+    /// One for each operation.
+    pub marks: Vec<OperationMark>,
     pub printed: Vec<u8>,
     /// The end of its standard output and standard error.
     pub tail: String,
@@ -115,9 +115,9 @@ pub(crate) struct LoggedCall {
     pub bytes: u64,
 }
 
-/// The lengths of the log and of the output after a step.
+/// The lengths of the log and of the output after an operation.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct StepMark {
+pub(crate) struct OperationMark {
     pub calls: usize,
     pub printed: usize,
 }

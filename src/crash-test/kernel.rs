@@ -1,7 +1,7 @@
 //! Runs one command to its end, on a machine of its own: a kernel, a clock and a disk.
 //!
-//! It needs no event queue, because only two things can be due: the kernel's next step, and the end
-//! of a sync.
+//! It needs no event queue, because only two things can be due: the kernel's next operation, and
+//! the end of a sync.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -18,12 +18,12 @@ use elara_base::words::{count_of, format_duration};
 use elara_process::assertions::{GREETING, SdkLine, SdkReader};
 pub(crate) use elara_process::inputs::InputWatch;
 use elara_process::last_words::RecentErrors;
-use elara_process::{Kernel, KernelStep, StartError, catch_host_error, command};
+use elara_process::{Kernel, KernelTurn, StartError, catch_host_error, command};
 use elara_simulation::world::disk::SimulatedDisk;
 
-use crate::execution::{CommandRun, End, Execution, LoggedCall, StepMark};
+use crate::execution::{CommandRun, End, Execution, LoggedCall, OperationMark};
 use crate::recorder::Recorder;
-use elara_diagnosis::step::DiskStep;
+use elara_diagnosis::operation::DiskOperation;
 
 /// The limits of a recording, which is kept in memory.
 const BYTES_MAX: u64 = 1 << 30;
@@ -35,7 +35,7 @@ const TAIL_BYTES: usize = 16 << 10;
 /// In a pause of this length, the file system may make something durable by itself.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 
-/// The number of characters of a printed line that a step shows.
+/// The number of characters of a printed line that an operation shows.
 const SHOWN_MAX: usize = 60;
 
 pub(crate) fn check_machine() -> Result<(), String> {
@@ -58,7 +58,7 @@ pub(crate) fn execute(
         random: Stream::new(run.commands.seed, Purpose::Node, run.start.as_nanos(), 0),
         effects: Effects { now: run.start, tracing: run.is_recorded, ..Effects::default() },
         syncs: VecDeque::new(),
-        steps: Vec::new(),
+        operations: Vec::new(),
         marks: Vec::new(),
         printed: Vec::new(),
         acknowledged_at: run.start,
@@ -70,15 +70,16 @@ pub(crate) fn execute(
     let (end, host_error) = catch_host_error(|| machine.run_to_end());
     let end = host_error.map_or(end, End::HostError);
 
-    // The end is the last step.
+    // The end is the last operation.
     let clause = if end == End::Succeeded { "exited with code 0" } else { "ended" };
-    machine.disk.begin_step(machine.effects.now);
+    machine.disk.begin_operation(machine.effects.now);
     // A command that fails may be in the middle of a line.
     let whole_lines = machine.marks.last().map_or(0, |mark| mark.printed);
     let printed = if end == End::Succeeded { machine.printed.len() } else { whole_lines };
     machine.acknowledge(clause.to_owned(), printed);
 
-    let LoneMachine { disk, effects, steps, marks, printed, tail, file_in_memory, .. } = machine;
+    let LoneMachine { disk, effects, operations, marks, printed, tail, file_in_memory, .. } =
+        machine;
     let tail = String::from_utf8_lossy(&tail).into_owned();
     let log = disk.log.unwrap_or_default();
     let mut possible_errors = disk.injector.possible;
@@ -89,7 +90,7 @@ pub(crate) fn execute(
         bytes: disk.bytes,
         disk: disk.disk,
         log,
-        steps,
+        operations,
         marks,
         printed,
         tail,
@@ -114,8 +115,8 @@ struct LoneMachine<'a> {
     effects: Effects,
     /// The running background syncs, in the order in which they end.
     syncs: VecDeque<RunningSync>,
-    steps: Vec<DiskStep>,
-    marks: Vec<StepMark>,
+    operations: Vec<DiskOperation>,
+    marks: Vec<OperationMark>,
     printed: Vec<u8>,
     acknowledged_at: Instant,
     /// Whether it is in the middle of the greeting of the Antithesis SDK.
@@ -143,8 +144,8 @@ impl LoneMachine<'_> {
         let mut last_words = RecentErrors::default();
         let mut sdk = SdkReader::default();
         loop {
-            let KernelStep { output, errors, assertions, next_after, end, refused, .. } =
-                self.with_machine(|machine| kernel.step(machine));
+            let KernelTurn { output, errors, assertions, next_after, end, refused, .. } =
+                self.with_machine(|machine| kernel.take_turn(machine));
             self.add_output(&output, &errors);
             for line in sdk.read(&assertions, end.is_some()) {
                 if let SdkLine::Failed(incident) = line {
@@ -167,7 +168,7 @@ impl LoneMachine<'_> {
                 };
             }
 
-            // Advance to the kernel's next step or the end of a sync, whichever comes first.
+            // Advance to the kernel's next operation or the end of a sync, whichever comes first.
             let wake = next_after.map(|after| now + after);
             let sync_end = self.syncs.front().map(|sync| sync.end);
             let Some(next) = wake.into_iter().chain(sync_end).min() else {
@@ -202,7 +203,7 @@ impl LoneMachine<'_> {
 
     /// Lets the kernel work, and records its disk operations.
     fn with_machine<T>(&mut self, work: impl FnOnce(&mut Machine<'_>) -> T) -> T {
-        self.disk.begin_step(self.effects.now);
+        self.disk.begin_operation(self.effects.now);
         let clock = LinearClock::default();
         let result =
             work(&mut Machine::alone(&clock, &mut self.random, &mut self.disk, &mut self.effects));
@@ -211,11 +212,12 @@ impl LoneMachine<'_> {
             match effect {
                 Effect::Disk { action, error, file, .. } => {
                     if let Some(file) = file.get()
-                        && let Some(step) = self.step_of(action, error, file)
+                        && let Some(operation) = self.operation_of(action, error, file)
                     {
                         // The attributes that follow a call belong to it.
-                        let calls = self.log().partition_point(|call| call.number <= step.call);
-                        self.add_step(step, calls);
+                        let calls =
+                            self.log().partition_point(|call| call.number <= operation.call);
+                        self.add_operation(operation, calls);
                     }
                 }
                 Effect::Background(ticket, end, file) => {
@@ -228,7 +230,7 @@ impl LoneMachine<'_> {
     }
 
     /// Hands the kernel the results of the background syncs that have ended. Each sync of a known
-    /// file becomes a [`DiskStep`] that follows all disk calls logged so far.
+    /// file becomes a [`DiskOperation`] that follows all disk calls logged so far.
     fn finish_syncs(&mut self, kernel: &mut Kernel) {
         let now = self.effects.now;
         while self.syncs.front().is_some_and(|sync| sync.end <= now) {
@@ -237,38 +239,38 @@ impl LoneMachine<'_> {
             kernel.on_synced(ticket, result);
 
             if let Some(file) = file
-                && let Some(step) = self.step_of(DiskAction::Sync, result.err(), &file)
+                && let Some(operation) = self.operation_of(DiskAction::Sync, result.err(), &file)
             {
-                self.add_step(step, self.log().len());
+                self.add_operation(operation, self.log().len());
             }
         }
     }
 
-    /// The step of an operation. If that was made to fail, it has what the program has seen.
-    fn step_of(
+    /// The operation of an operation. If that was made to fail, it has what the program has seen.
+    fn operation_of(
         &self,
         action: DiskAction,
         error: Option<DiskError>,
         file: &DiskFile,
-    ) -> Option<DiskStep> {
+    ) -> Option<DiskOperation> {
         if error.is_some()
             && let Some(failure) = self.disk.injector.failures.get(&file.effect.call)
         {
-            let step = DiskStep::of_call(failure.kind.clone(), error, file);
-            return Some(DiskStep { short_at: failure.short_at, ..step });
+            let operation = DiskOperation::of_call(failure.kind.clone(), error, file);
+            return Some(DiskOperation { short_at: failure.short_at, ..operation });
         }
-        DiskStep::of_operation(action, error, file)
+        DiskOperation::of_operation(action, error, file)
     }
 
     fn log(&self) -> &[LoggedCall] {
         self.disk.log.as_deref().unwrap_or_default()
     }
 
-    fn add_step(&mut self, step: DiskStep, calls: usize) {
+    fn add_operation(&mut self, operation: DiskOperation, calls: usize) {
         let last = self.marks.last().copied().unwrap_or_default();
-        assert!(last.calls <= calls, "steps are in the order of the log");
-        self.steps.push(step);
-        self.marks.push(StepMark { calls, ..last });
+        assert!(last.calls <= calls, "operations are in the order of the log");
+        self.operations.push(operation);
+        self.marks.push(OperationMark { calls, ..last });
     }
 
     /// Only whole lines count as printed: a buffer may end in the middle of one, and no check
@@ -282,7 +284,7 @@ impl LoneMachine<'_> {
         }
 
         // The greeting of the Antithesis SDK acknowledges nothing. Its second line break may come
-        // in a step of its own.
+        // in an operation of its own.
         if output.starts_with(GREETING.as_bytes()) || (self.is_greeting && output == b"\n") {
             self.is_greeting = !output.ends_with(b"\n\n") && output != b"\n";
             return;
@@ -297,22 +299,24 @@ impl LoneMachine<'_> {
         self.acknowledge(format!("printed `{}`", printable_line(line, SHOWN_MAX)), end);
     }
 
-    /// Adds an acknowledgement as a step. Of those between two disk operations, only the first, the
-    /// last, and any before a pause remain steps. So does one before an end that adds no output.
+    /// Adds an acknowledgement as an operation. Of those between two disk operations, only the
+    /// first, the last, and any before a pause remain operations. So does one before an end that
+    /// adds no output.
     fn acknowledge(&mut self, clause: String, printed: usize) {
         let previous_at = std::mem::replace(&mut self.acknowledged_at, self.effects.now);
-        let last_two = self.steps.last_chunk::<2>();
-        let is_third = last_two.is_some_and(|steps| steps.iter().all(DiskStep::is_acknowledgement));
+        let last_two = self.operations.last_chunk::<2>();
+        let is_third = last_two
+            .is_some_and(|operations| operations.iter().all(DiskOperation::is_acknowledgement));
 
         let replaces_previous = is_third
             && self.effects.now.since(previous_at) < PAUSE_MIN
             && self.marks.last().is_some_and(|mark| mark.printed < printed);
         if replaces_previous {
-            self.steps.pop();
+            self.operations.pop();
             self.marks.pop();
         }
 
-        self.steps.push(DiskStep::acknowledgement(clause, self.disk.calls()));
-        self.marks.push(StepMark { calls: self.log().len(), printed });
+        self.operations.push(DiskOperation::acknowledgement(clause, self.disk.calls()));
+        self.marks.push(OperationMark { calls: self.log().len(), printed });
     }
 }

@@ -1,13 +1,11 @@
-//! Pulls the plug at every step of a program or a node, and explains the failures.
+//! Pulls the plug at every operation of a program or a node, and explains the failures.
 //!
 //! ```text
-//!   Subject: steps --> for each crash point: what is unsynced --> states --> test --> a complaint
-//!                                                                                        |
-//!   Finding <-- proof: the same plus the sync <-- the first step <-- the one loss that matters
+//!   operations --> for each crash point: all that is unsynced --> states --> test --> complaint
 //! ```
 //!
-//! This crate searches the crash points of a recorded command or of a scenario. The lower row is
-//! the work of `elara-diagnosis`.
+//! This crate searches the crash points of a recorded command or of a scenario. The crate
+//! `elara-diagnosis` then names the mistake behind a complaint.
 //!
 //! Source: Pillai et al. 2014, *All File Systems Are Not Created Equal* (ALICE), for recording once
 //! and checking many states; Gu et al. 2025, *Scalable and Accurate Application-Level

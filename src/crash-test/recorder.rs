@@ -54,7 +54,7 @@ impl Recorder {
     }
 
     /// Makes all calls so far final. They have ended by `now`.
-    pub fn begin_step(&mut self, now: Instant) {
+    pub fn begin_operation(&mut self, now: Instant) {
         self.now = now;
         self.call(SimulatedDisk::begin_handler);
     }
@@ -127,11 +127,11 @@ impl Recorder {
         let always = Some(Probability::ALWAYS);
         let fault = DiskFault { write_error: always, sync_failure: always, ..DiskFault::default() };
         self.call(move |disk| disk.begin_fault(FAULT_ID, 0, fault, Instant::MAX));
-        self.begin_step(now);
+        self.begin_operation(now);
 
         let result = call(self);
         self.call(|disk| disk.end_fault(FAULT_ID));
-        self.begin_step(self.now);
+        self.begin_operation(self.now);
 
         result
     }

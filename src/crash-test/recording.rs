@@ -1,7 +1,7 @@
 //! A command as a [`Subject`]: it runs once, and only its check runs for each state.
 //!
 //! ```text
-//!   setup --> a durable disk --> run, recorded --> the log up to a step --> losses --> check
+//!   setup --> a durable disk --> run, recorded --> the log up to a point --> losses --> check
 //!                                                                                  |
 //!                                    check or run, recorded: a subject again <----'
 //! ```
@@ -30,15 +30,15 @@ use crate::export::{Exported, export};
 use crate::kernel;
 use crate::recording::host::Host;
 use crate::report::{ChosenCrash, SecondStart};
-use elara_diagnosis::step::DiskStep;
+use elara_diagnosis::operation::DiskOperation;
 use elara_diagnosis::subject::{Complaint, CrashPoint, StateResult, StateVerdict, Subject};
 
 /// The time between the end of one command and the start of the next.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// Once the user wants to stop, a check must end within this many steps of its kernel. The failures
-/// so far are still diagnosed then, so only a check that seems endless is aborted.
-const STEPS_AFTER_STOP: u32 = 1000;
+/// Once the user wants to stop, a check must end within this many operations of its kernel. The
+/// failures so far are still diagnosed then, so only a check that seems endless is aborted.
+const OPERATIONS_AFTER_STOP: u32 = 1000;
 
 /// The time of a sync. Other threads run meanwhile.
 const SYNC_TIME: Duration = Duration::from_millis(1);
@@ -60,7 +60,7 @@ const LARGE_CALL_BYTES: u64 = 2 << 20;
 pub struct Commands {
     /// It makes the first state, all of which is durable.
     pub setup: Option<String>,
-    /// Power fails after each of its steps.
+    /// Power fails after each of its operations.
     pub run: String,
     /// It passes a state by exiting with 0. Its standard input has the lines that `run` had
     /// printed.
@@ -97,8 +97,8 @@ struct RecordingInputs {
     commands: Arc<Commands>,
     verdicts: Arc<Verdicts>,
     host: Arc<Host>,
-    /// The steps of the run without any fault.
-    steps_without_error: Arc<[DiskStep]>,
+    /// The operations of the run without any fault.
+    operations_without_error: Arc<[DiskOperation]>,
     file_system: FileSystem,
     start: Instant,
     /// For a recovery: the output of the run before it. The recovery and its checks read it.
@@ -173,13 +173,15 @@ impl<'a> RecordedCommand<'a> {
             start,
             input: None,
             earlier_output: Vec::new(),
-            steps_without_error: Arc::default(),
+            operations_without_error: Arc::default(),
             failing: None,
         };
 
         let execution = inputs.host.demand_success(inputs.execute(disk.clone(), stop), "run")?;
-        let inputs =
-            RecordingInputs { steps_without_error: execution.steps.as_slice().into(), ..inputs };
+        let inputs = RecordingInputs {
+            operations_without_error: execution.operations.as_slice().into(),
+            ..inputs
+        };
         Ok(Self::new(inputs, disk, execution, stop))
     }
 
@@ -222,7 +224,11 @@ impl<'a> RecordedCommand<'a> {
         execution: Execution,
         stop: &'a (dyn Fn() -> bool + Sync),
     ) -> Self {
-        assert_eq!(execution.steps.len(), execution.marks.len(), "each step has its mark");
+        assert_eq!(
+            execution.operations.len(),
+            execution.marks.len(),
+            "each operation has its mark"
+        );
 
         // Space the checkpoints so that they fit into their memory.
         let disk_bytes = execution.bytes + first.space().used.min(CHECKPOINT_BYTES_MAX);
@@ -245,16 +251,16 @@ impl<'a> RecordedCommand<'a> {
         Self { stop, inputs, execution, checkpoints }
     }
 
-    /// The crash point after this number of steps.
+    /// The crash point after this number of operations.
     #[must_use]
-    pub const fn point(&self, steps: usize) -> CrashPoint {
-        CrashPoint { steps, file_system: self.inputs.file_system, added_sync: None }
+    pub const fn point(&self, operations: usize) -> CrashPoint {
+        CrashPoint { operations, file_system: self.inputs.file_system, added_sync: None }
     }
 
     /// The input of the check after a power failure at this point.
     #[must_use]
     pub fn printed(&self, point: &CrashPoint) -> Vec<u8> {
-        let mark = self.execution.marks[..point.steps].last().copied().unwrap_or_default();
+        let mark = self.execution.marks[..point.operations].last().copied().unwrap_or_default();
         let own = self.inputs.input.as_deref().unwrap_or(&self.execution.printed[..mark.printed]);
         [&self.inputs.earlier_output, own].concat()
     }
@@ -285,7 +291,7 @@ impl<'a> RecordedCommand<'a> {
 
     /// The disk at a crash point, and the time.
     fn disk_at(&self, point: &CrashPoint) -> (SimulatedDisk, Instant) {
-        let end = self.execution.marks[..point.steps].last().map_or(0, |mark| mark.calls);
+        let end = self.execution.marks[..point.operations].last().map_or(0, |mark| mark.calls);
         let log = &self.execution.log[..end];
         let added = point.added_sync.as_ref();
         let before_sync =
@@ -332,12 +338,12 @@ impl Subject for RecordedCommand<'_> {
         if self.inputs.input.is_some() { "The recovery" } else { "The program" }.to_owned()
     }
 
-    fn steps(&self) -> &[DiskStep] {
-        &self.execution.steps
+    fn operations(&self) -> &[DiskOperation] {
+        &self.execution.operations
     }
 
-    fn steps_without_error(&self) -> &[DiskStep] {
-        &self.inputs.steps_without_error
+    fn operations_without_error(&self) -> &[DiskOperation] {
+        &self.inputs.operations_without_error
     }
 
     fn is_only_killed(&self) -> bool {
@@ -367,9 +373,11 @@ impl Subject for RecordedCommand<'_> {
             self.inputs.verdicts.lock().expect("no holder panics").entry(state).or_default(),
         );
         let verdict = cached.get_or_init(|| {
-            let late_steps = AtomicU32::new(0);
-            let stop =
-                &|| (self.stop)() && late_steps.fetch_add(1, Ordering::Relaxed) >= STEPS_AFTER_STOP;
+            let late_operations = AtomicU32::new(0);
+            let stop = &|| {
+                (self.stop)()
+                    && late_operations.fetch_add(1, Ordering::Relaxed) >= OPERATIONS_AFTER_STOP
+            };
             let run =
                 CommandRun { stop, ..CommandRun::of_check(&self.inputs.commands, input, start) };
             let check = self.inputs.run(&run, disk);
@@ -392,10 +400,10 @@ impl Subject for RecordedCommand<'_> {
         one.kind() == other.kind()
     }
 
-    fn place(&self, step: usize) -> Option<String> {
-        let step = &self.steps()[step];
-        assert!(!step.is_acknowledgement(), "only a disk call has a place");
-        kernel::place_of_call(step.call, || {
+    fn place(&self, operation: usize) -> Option<String> {
+        let operation = &self.operations()[operation];
+        assert!(!operation.is_acknowledgement(), "only a disk call has a place");
+        kernel::place_of_call(operation.call, || {
             drop(self.inputs.execute(self.checkpoints[&0].clone(), &|| false));
         })
     }

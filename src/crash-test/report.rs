@@ -8,7 +8,7 @@ use elara_run::shard::Shard;
 use serde::{Deserialize, Serialize};
 
 use elara_diagnosis::finding::CrashFinding;
-pub use elara_diagnosis::step::InjectedError;
+pub use elara_diagnosis::operation::InjectedError;
 
 /// The number of files that the sentence about a mistake names.
 const NAMED_FILES_MAX: usize = 8;
@@ -132,7 +132,7 @@ pub enum SecondStart {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ChosenCrash {
-    /// The number of steps that have happened.
+    /// The number of operations that have happened.
     pub at: usize,
     /// The losses.
     pub loses: Vec<Loss>,

@@ -1,10 +1,9 @@
-//! The crash test of a scenario: its power failure is moved to every step of every node that it may
-//! hit. A *step* is a disk operation of a node, or a message that it sends. A *state* is one
-//! possible content of the disks after the power failure.
+//! The crash test of a scenario: its power failure is moved to every operation of every node that
+//! it may hit. A *state* is one possible content of the disks after the power failure.
 //!
 //! A simulation cannot be copied, so each state is a run from the beginning, and the cost grows
-//! with the square of the number of steps. That is why a test covers only the beginning of a long
-//! scenario, unless `until` is set.
+//! with the square of the number of operations. That is why a test covers only the beginning of a
+//! long scenario, unless `until` is set.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::words::{format_duration, with_thousands_separators};
 use elara_diagnosis::diagnosis::CrashDiagnosis;
 use elara_diagnosis::finding::{CrashFinding, Likeness, Mistake};
-use elara_diagnosis::step::DiskStep;
+use elara_diagnosis::operation::DiskOperation;
 use elara_diagnosis::subject::Complaint;
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
@@ -27,8 +26,8 @@ use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::world::fault::{ConcreteFault, PowerFailure, ScheduledFault, Target};
 use elara_simulation::world::nemesis::HealScope;
 
+use elara_explore::diagnosis::operations::{self, ARMING_UNIT, OperationMoment};
 use elara_explore::diagnosis::states::{StateTrials, complaint};
-use elara_explore::diagnosis::steps::{self, ARMING_UNIT, StepMoment};
 use elara_explore::diagnosis::subject::{OUTAGE, ScenarioSubject, SubjectMode};
 use elara_explore::diagnosis::{Effort, LossCause};
 use elara_explore::failure::{failure_scenario, file_stem, worst_violation};
@@ -52,15 +51,15 @@ const STATE_COST: u64 = 4;
 /// The result of [`crash_test_scenario`].
 #[derive(Clone, Debug)]
 pub struct ScenarioCrashReport {
-    /// The report. A crash point is the number of a step among those of all nodes.
+    /// The report. A crash point is the number of an operation among those of all nodes.
     pub report: CrashReport,
     /// For each of its groups, a name for a file, and the record that replays the failure.
     pub records: Vec<(String, ScenarioFile)>,
 }
 
-/// Lets the first power failure of a scenario happen after each step that its nodes take before
-/// `until`, instead of at its time. The scenario's other power failures are left out. Without
-/// `until`, a long scenario is cut, and the report says where.
+/// Lets the first power failure of a scenario happen after each operation that its nodes take
+/// before `until`, instead of at its time. The scenario's other power failures are left out.
+/// Without `until`, a long scenario is cut, and the report says where.
 ///
 /// # Errors
 /// If the scenario cannot be run, or has a violation without any power failure.
@@ -83,7 +82,8 @@ pub fn crash_test_scenario(
         PowerFailure::of(Target::All, OUTAGE)
     });
 
-    let (steps, end) = match record_steps(system, &base, &failure.target, until, options) {
+    let (operations, end) = match record_operations(system, &base, &failure.target, until, options)
+    {
         Err(_) if (options.stop)() => {
             let mut report = options.empty_report(scenario.name.clone());
             report.doubts.push("The test was stopped before its first crash point.".to_owned());
@@ -101,13 +101,14 @@ pub fn crash_test_scenario(
     // The power failure becomes fault 0, and loses nothing. The search sets its time and losses.
     base.faults.insert(0, ScheduledFault::new(Instant::ZERO, ConcreteFault::PowerFailure(failure)));
     let base = losses::with_only(&base, &[]);
-    let has_steps = !steps.is_empty();
-    let (moments, steps) = steps.into_iter().unzip();
+    let has_operations = !operations.is_empty();
+    let (moments, operations) = operations.into_iter().unzip();
 
     // The search stops between two states, so that each state that it counts has a verdict.
     let result = StateTrials::scope(system, None, TrialBudget::until(&|| false), |trials| {
         let mode = SubjectMode::Search;
-        let subject = ScenarioSubject { trials, scenario: base, fault: 0, mode, moments, steps };
+        let subject =
+            ScenarioSubject { trials, scenario: base, fault: 0, mode, moments, operations };
         let stop = &|| (options.stop)() || trials.has_ended();
         let budget = options.budget / (STATE_COST * event_cost(system)) as usize;
         search(system, &subject, &CrashOptions { stop, budget, ..*options })
@@ -115,8 +116,8 @@ pub fn crash_test_scenario(
     let mut result = result.map_err(|error| error.message)?;
 
     result.report.remarks.append(&mut remarks);
-    if !has_steps {
-        let doubt = "No node has taken a step, so there is no crash point.";
+    if !has_operations {
+        let doubt = "No node has made an operation, so there is no crash point.";
         result.report.doubts.push(doubt.to_owned());
     }
     Ok(result)
@@ -154,7 +155,7 @@ fn with_explicit_faults(
 }
 
 /// Returns the scenario without its power failures, and the earliest of them as a template that the
-/// test can place after any step.
+/// test can place after any operation.
 fn without_power_failures(
     scenario: &Scenario,
     file_system: FileSystem,
@@ -177,7 +178,7 @@ fn without_power_failures(
     });
     let first = failures.min_by_key(|(at, _)| *at).map(|(_, failure)| {
         // Random majorities become all nodes. Any other target that depends on the run, such as the
-        // leader, becomes the node that has taken the step.
+        // leader, becomes the node that has made the operation.
         let target = match &failure.target {
             Target::Majority | Target::Most => Target::All,
             target if target.nodes(&base.cluster).is_some() => target.clone(),
@@ -190,15 +191,15 @@ fn without_power_failures(
     (base, first)
 }
 
-/// Runs the scenario without power failures. Returns the steps of the nodes that the target may
-/// hit, and the time up to which that list is complete.
-fn record_steps(
+/// Runs the scenario without power failures. Returns the operations of the nodes that the target
+/// may hit, and the time up to which that list is complete.
+fn record_operations(
     system: &dyn System,
     base: &Scenario,
     target: &Target,
     until: Option<Duration>,
     options: &CrashOptions<'_>,
-) -> Result<(Vec<(StepMoment, DiskStep)>, Duration), String> {
+) -> Result<(Vec<(OperationMoment, DiskOperation)>, Duration), String> {
     let mut scenario = base.clone();
     end_at(&mut scenario, until.map_or(base.duration, |until| until.min(base.duration)));
     let events_max = until.is_none().then(|| EVENTS_DEFAULT / event_cost(system));
@@ -213,26 +214,27 @@ fn record_steps(
     if let Some(stop) = &run.stopped
         && (until.is_some() || stop.cause != StopCause::Events)
     {
-        return Err(format!("its steps cannot be recorded: {stop}"));
+        return Err(format!("its operations cannot be recorded: {stop}"));
     }
 
     let nodes = target.nodes(&base.cluster);
-    let mut steps = steps::of_run(&run);
-    steps.retain(|(moment, _)| nodes.as_ref().is_none_or(|nodes| nodes.contains(&moment.node)));
+    let mut operations = operations::of_run(&run);
+    operations
+        .retain(|(moment, _)| nodes.as_ref().is_none_or(|nodes| nodes.contains(&moment.node)));
 
     // Without `until`, the list ends at the default number of crash points.
     let time = |at| run.overview.scenario_time(at);
-    let end = match steps.get((POINTS_DEFAULT / event_cost(system)) as usize) {
+    let end = match operations.get((POINTS_DEFAULT / event_cost(system)) as usize) {
         Some((first_left_out, _)) if until.is_none() => first_left_out.armed_at,
         _ => time(Instant::from_nanos(run.virtual_ns)),
     };
-    // A burst of steps at the start is tested as a whole.
+    // A burst of operations at the start is tested as a whole.
     let end = end.max(Instant::ZERO + ARMING_UNIT);
-    steps.retain(|(moment, _)| time(moment.at) < end);
-    Ok((steps, end.since(Instant::ZERO).min(scenario.duration)))
+    operations.retain(|(moment, _)| time(moment.at) < end);
+    Ok((operations, end.since(Instant::ZERO).min(scenario.duration)))
 }
 
-/// Tests the disk states that a power failure may leave after each step. For each group of
+/// Tests the disk states that a power failure may leave after each operation. For each group of
 /// failures, keeps a record: a scenario that replays it.
 fn search(
     system: &dyn System,
@@ -281,7 +283,10 @@ fn explain(
         Some(diagnosed.unwrap_or_else(|| {
             let finding = unexplained(subject, case, &cause, trials, &failure.checker);
             let losses = case.crash.loses.clone();
-            (CrashDiagnosis { finding, point, losses, steps: Vec::new() }, cause.scenario.clone())
+            (
+                CrashDiagnosis { finding, point, losses, operations: Vec::new() },
+                cause.scenario.clone(),
+            )
         }))
     };
     // Diagnose in separate trials that look for this failure only. If the real machine fails in
@@ -311,7 +316,7 @@ fn explain(
 }
 
 /// The finding for a failure in which no single node has made a mistake that can be named. It says
-/// after which step power failed, which losses the violation needs, and on which file systems.
+/// after which operation power failed, which losses the violation needs, and on which file systems.
 fn unexplained(
     subject: &ScenarioSubject<'_>,
     case: &CrashCase,
@@ -319,12 +324,12 @@ fn unexplained(
     trials: &StateTrials<'_>,
     checker: &str,
 ) -> CrashFinding {
-    let last_step = case.crash.at - 1;
+    let last_operation = case.crash.at - 1;
     let when = format!(
-        "Power failed after step {}, in which {} {}.",
+        "Power failed after operation {}, in which {} {}.",
         with_thousands_separators(case.crash.at as u64),
-        subject.scenario.cluster.name(subject.moments[last_step].node),
-        subject.steps[last_step].clause()
+        subject.scenario.cluster.name(subject.moments[last_operation].node),
+        subject.operations[last_operation].clause()
     );
 
     let needs = cause.describe_losses(None);
@@ -347,7 +352,7 @@ fn unexplained(
         complaint: Complaint::default(),
         conclusion: conclusion.to_owned(),
         places: Vec::new(),
-        steps: Vec::new(),
+        operations: Vec::new(),
         file_systems: FileSystem::ALL.into_iter().filter(fails_on).collect(),
         is_forbidden_on_ext4: false,
     }

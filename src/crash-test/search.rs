@@ -1,5 +1,5 @@
-//! Lets power fail at every step of a command or a scenario, checks states that it can leave, and
-//! groups the failures.
+//! Lets power fail at every operation of a command or a scenario, checks states that it can leave,
+//! and groups the failures.
 //!
 //! ```text
 //!   crash points, a few of each kind first --> pool of threads: states --> tally, in order
@@ -7,7 +7,7 @@
 //! ```
 //!
 //! So the report does not depend on the number of threads, and a test that is stopped early has
-//! seen every kind of step.
+//! seen every kind of operation.
 
 mod commands;
 mod groups;
@@ -23,10 +23,10 @@ use elara_run::pool::Pool;
 use elara_run::shard::Shard;
 
 use crate::report::{ChosenCrash, CrashCase, CrashReport, SeenState};
-pub use crate::search::commands::{crash_test, list_steps, printed_path, replay_case};
+pub use crate::search::commands::{crash_test, list_operations, printed_path, replay_case};
 pub use crate::search::groups::{DiagnosedFailure, KnownMistake};
+use elara_diagnosis::operation::DiskOperation;
 use elara_diagnosis::states::SectorWrites;
-use elara_diagnosis::step::DiskStep;
 use elara_diagnosis::subject::{Complaint, CrashPoint, StateResult, StateVerdict, Subject};
 
 /// The default of [`CrashOptions::budget`].
@@ -40,7 +40,7 @@ pub struct CrashOptions<'a> {
     pub file_system: FileSystem,
     /// Whether a sector may be written in part.
     pub tears_sectors: bool,
-    /// Whether power fails again at every step of the check. For commands only.
+    /// Whether power fails again at every operation of the check. For commands only.
     pub crashes_recovery: bool,
     /// Whether each disk call is made to fail, in turn. For commands only.
     pub injects_errors: bool,
@@ -94,10 +94,10 @@ impl CrashOptions<'_> {
         CrashReport { subject, file_system, shard, ..CrashReport::default() }
     }
 
-    /// The crash point after this number of steps.
+    /// The crash point after this number of operations.
     #[must_use]
-    pub const fn point(&self, steps: usize) -> CrashPoint {
-        CrashPoint { steps, file_system: self.file_system, added_sync: None }
+    pub const fn point(&self, operations: usize) -> CrashPoint {
+        CrashPoint { operations, file_system: self.file_system, added_sync: None }
     }
 
     /// The items of the shard.
@@ -143,8 +143,8 @@ pub fn visit(
 #[derive(Clone)]
 struct Trial {
     case: CrashCase,
-    /// The signature of the last step.
-    step: String,
+    /// The signature of the last operation.
+    operation: String,
     tested: StateResult,
 }
 
@@ -152,8 +152,9 @@ impl Trial {
     /// Tests a case whose last power failure is one of this subject.
     fn of(subject: &dyn Subject, case: CrashCase, options: &CrashOptions<'_>) -> Self {
         let ChosenCrash { at, loses } = case.last_crash();
-        let step = subject.steps()[..*at].last().map(DiskStep::signature).unwrap_or_default();
-        Self { tested: subject.test(&options.point(*at), loses), step, case }
+        let operation =
+            subject.operations()[..*at].last().map(DiskOperation::signature).unwrap_or_default();
+        Self { tested: subject.test(&options.point(*at), loses), operation, case }
     }
 }
 
@@ -162,7 +163,7 @@ struct FailedState {
     /// Its digest.
     state: u64,
     case: CrashCase,
-    step: String,
+    operation: String,
     complaint: Complaint,
 }
 
@@ -234,7 +235,7 @@ impl<'a> Tally<'a> {
     }
 
     fn add(&mut self, trial: Trial) {
-        let Trial { case, step, tested: StateResult { state, verdict } } = trial;
+        let Trial { case, operation, tested: StateResult { state, verdict } } = trial;
         let is_further = case.error.is_some() || case.second_crash.is_some();
         if let Some(seen) = self.seen.get_mut(&state) {
             seen.is_further &= is_further;
@@ -251,7 +252,7 @@ impl<'a> Tally<'a> {
             StateVerdict::Passed => {}
             StateVerdict::Failed(complaint) => {
                 self.progress.failed_states += 1;
-                self.unexplained.push(FailedState { state, case, step, complaint });
+                self.unexplained.push(FailedState { state, case, operation, complaint });
             }
             StateVerdict::Unknown(reason) => self.add_unknown(1, reason),
         }

@@ -2,11 +2,11 @@
 //!
 //! 1. *Which loss matters?* The losses are reduced until none can be left out.
 //! 2. *Since when?* The power failure is moved back, with the same loss, as long as the recovery
-//!    fails. The step before which it passes is the one that relies on the lost data.
-//! 3. *Is a sync missing?* Only if adding that sync before that step fixes the failure.
+//!    fails. The operation before which it passes is the one that relies on the lost data.
+//! 3. *Is a sync missing?* Only if adding that sync before that operation fixes the failure.
 //!
 //! ```text
-//!   steps       write 12.sst    write MANIFEST.new    sync it    rename it    print "ok 7"
+//!   operations   write 12.sst    write MANIFEST.new    sync it    rename it    print "ok 7"
 //!   12.sst lost     passes            passes           passes      FAILS         FAILS
 //!                                                                ^ a sync of 12.sst belongs here
 //! ```
@@ -19,17 +19,17 @@ use elara_base::node::unsynced::{
 
 use crate::diagnosis::earliest::earliest_failure;
 use crate::finding::{CrashFinding, Mistake};
+use crate::operation::{DiskOperation, DiskOperationKind};
 use crate::sentences::{Evidence, ProvedSync, acknowledged_write};
 use crate::states::{SectorWrites, StateSequence};
-use crate::step::{DiskStep, DiskStepKind};
 use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject};
 
-/// The number of steps by which the power failure is moved back one at a time, before the distance
-/// doubles.
-const SINGLE_STEPS: usize = 8;
+/// The number of operations by which the power failure is moved back one at a time, before the
+/// distance doubles.
+const SINGLE_OPERATIONS: usize = 8;
 
-/// The number of later steps among which a diagnosis looks for one that ends the failure.
-const LOOKAHEAD_STEPS: usize = 32;
+/// The number of later operations among which a diagnosis looks for one that ends the failure.
+const LOOKAHEAD_OPERATIONS: usize = 32;
 
 /// The cause of a failure.
 #[derive(Clone, Debug)]
@@ -40,29 +40,29 @@ pub struct CrashDiagnosis {
     pub point: CrashPoint,
     /// The losses that it needs there: usually one, or none.
     pub losses: Vec<Loss>,
-    /// The indices of the steps that the explanation names.
-    pub steps: Vec<usize>,
+    /// The indices of the operations that the explanation names.
+    pub operations: Vec<usize>,
 }
 
 impl CrashDiagnosis {
-    /// Adds the places in the source at which the subject takes the steps of the explanation.
+    /// Adds the places in the source at which the subject makes the operations of the explanation.
     #[must_use]
     pub fn with_places(mut self, subject: &dyn Subject) -> Self {
-        let steps = subject.steps();
+        let operations = subject.operations();
         let mut sentences = Vec::new();
         let mut stacks = Vec::new();
 
-        for &index in &self.steps {
-            if steps[index].is_acknowledgement() {
+        for &index in &self.operations {
+            if operations[index].is_acknowledgement() {
                 continue;
             }
             let Some(place) = subject.place(index) else { continue };
 
-            // Tell apart two steps that have the same description.
-            let description = steps[index].description();
+            // Tell apart two operations that have the same description.
+            let description = operations[index].description();
             let is_alike =
-                |other: &usize| *other != index && steps[*other].description() == description;
-            let which = match self.steps.iter().copied().find(is_alike) {
+                |other: &usize| *other != index && operations[*other].description() == description;
+            let which = match self.operations.iter().copied().find(is_alike) {
                 Some(other) if other > index => "earlier ",
                 Some(_) => "later ",
                 None => "",
@@ -108,8 +108,8 @@ fn complaint(subject: &dyn Subject, point: &CrashPoint, losses: &[Loss]) -> Opti
     }
 }
 
-/// The same losses at another crash point. Paths change from step to step, but calls and inodes do
-/// not.
+/// The same losses at another crash point. Paths change from operation to operation, but calls and
+/// inodes do not.
 fn translate(losses: &[Loss], from: &Unsynced, to: &Unsynced) -> Vec<Loss> {
     let translate = |loss: &Loss| {
         if let Some(change) = from.change_of(loss) {
@@ -165,7 +165,7 @@ struct FailingState<'a> {
 
 impl FailingState<'_> {
     fn explain(self) -> CrashDiagnosis {
-        let steps = &self.subject.steps()[..self.point.steps];
+        let operations = &self.subject.operations()[..self.point.operations];
         let unsynced = self.subject.unsynced(&self.point);
         let missing = self.prove_missing_sync(&unsynced);
         let passes_again = if self.losses.is_empty() { self.passes_again() } else { None };
@@ -174,7 +174,7 @@ impl FailingState<'_> {
         let evidence = Evidence {
             name: self.subject.name(),
             mistake,
-            steps,
+            operations,
             unsynced: &unsynced,
             losses: &self.losses,
             missing,
@@ -190,7 +190,7 @@ impl FailingState<'_> {
             complaint: self.complaint.clone(),
             conclusion: evidence.conclusion(),
             places: Vec::new(),
-            steps: evidence.shown_steps(),
+            operations: evidence.shown_operations(),
             is_forbidden_on_ext4: self.is_forbidden_on_ext4(&unsynced),
             file_systems: FileSystem::ALL
                 .into_iter()
@@ -198,29 +198,29 @@ impl FailingState<'_> {
                 .collect(),
         };
 
-        let steps = evidence.named_steps();
-        CrashDiagnosis { finding, point: self.point, losses: self.losses, steps }
+        let operations = evidence.named_operations();
+        CrashDiagnosis { finding, point: self.point, losses: self.losses, operations }
     }
 
     /// Classifies the mistake. The more specific kinds need a proof; without one, a neutral kind is
-    /// chosen. `fixing_step` is the later step after which the subject passes again.
+    /// chosen. `fixing_operation` is the later operation after which the subject passes again.
     fn mistake(
         &self,
         unsynced: &Unsynced,
         lacks_sync: bool,
-        fixing_step: Option<&DiskStep>,
+        fixing_operation: Option<&DiskOperation>,
     ) -> Mistake {
-        let steps = &self.subject.steps()[..self.point.steps];
+        let operations = &self.subject.operations()[..self.point.operations];
         // A sync that has failed is not missing. After a failed write, one may be.
-        let is_to_blame = |step: &DiskStep| {
-            step.error.is_some() && (!lacks_sync || step.kind != DiskStepKind::Write)
+        let is_to_blame = |operation: &DiskOperation| {
+            operation.error.is_some() && (!lacks_sync || operation.kind != DiskOperationKind::Write)
         };
 
-        match (steps.last(), steps.iter().position(is_to_blame)) {
-            // The harmful step follows the error, and is taken without the error too.
+        match (operations.last(), operations.iter().position(is_to_blame)) {
+            // The harmful operation follows the error, and is made without the error too.
             (Some(last), Some(failed)) => {
-                let mut usual = self.subject.steps_without_error().iter().skip(failed);
-                let is_usual = usual.any(|step| step.repeats(last));
+                let mut usual = self.subject.operations_without_error().iter().skip(failed);
+                let is_usual = usual.any(|operation| operation.repeats(last));
                 if is_usual && last.error.is_none() {
                     Mistake::IgnoredError
                 } else {
@@ -228,12 +228,12 @@ impl FailingState<'_> {
                 }
             }
             _ if lacks_sync => Mistake::MissingSync,
-            // The acknowledgement is early if a later step does the work. If another file was
+            // The acknowledgement is early if a later operation does the work. If another file was
             // written before it, that write may have been the work.
             (Some(last), _) if last.is_acknowledgement() && self.losses.is_empty() => {
-                let write = acknowledged_write(steps).map(|index| &steps[index]);
-                if fixing_step.is_some_and(|fixing_step| {
-                    write.is_none_or(|write| write.path == fixing_step.path)
+                let write = acknowledged_write(operations).map(|index| &operations[index]);
+                if fixing_operation.is_some_and(|fixing_operation| {
+                    write.is_none_or(|write| write.path == fixing_operation.path)
                 }) {
                     Mistake::EarlyAcknowledgement
                 } else {
@@ -254,16 +254,16 @@ impl FailingState<'_> {
         if self.losses.is_empty() {
             return None;
         }
-        let last = self.point.steps.checked_sub(1)?;
+        let last = self.point.operations.checked_sub(1)?;
 
-        let renames_lost_file = |step: &DiskStep| match &self.losses[..] {
+        let renames_lost_file = |operation: &DiskOperation| match &self.losses[..] {
             [loss] if loss.back == 0 && unsynced.file_of(loss).is_some() => {
-                step.new_path.as_ref() == Some(&loss.path)
-                    && step.kind == DiskStepKind::Change(ChangeKind::Rename)
+                operation.new_path.as_ref() == Some(&loss.path)
+                    && operation.kind == DiskOperationKind::Change(ChangeKind::Rename)
             }
             _ => false,
         };
-        let rename = self.subject.steps()[..=last].iter().rposition(renames_lost_file);
+        let rename = self.subject.operations()[..=last].iter().rposition(renames_lost_file);
         if let Some(rename) = rename
             && rename < last
             && let Some(sync) = self.prove_sync_before(rename, unsynced)
@@ -273,12 +273,13 @@ impl FailingState<'_> {
         self.prove_sync_before(last, unsynced)
     }
 
-    /// Finds a sync that fixes the failure if the disk adds it before the step with this index.
+    /// Finds a sync that fixes the failure if the disk adds it before the operation with this
+    /// index.
     fn prove_sync_before(&self, index: usize, unsynced: &Unsynced) -> Option<ProvedSync> {
-        let before = self.subject.unsynced(&CrashPoint { steps: index, ..self.point.clone() });
-        let step = &self.subject.steps()[index];
-        let is_call = !step.is_acknowledgement();
-        let after_call = step.call - u64::from(is_call);
+        let before = self.subject.unsynced(&CrashPoint { operations: index, ..self.point.clone() });
+        let operation = &self.subject.operations()[index];
+        let is_call = !operation.is_acknowledgement();
+        let after_call = operation.call - u64::from(is_call);
 
         let candidates = translate(&self.losses, unsynced, &before);
         let mut targets = candidates.iter().filter_map(|loss| sync_target(loss, &before));
@@ -299,14 +300,17 @@ impl FailingState<'_> {
         Some(ProvedSync { target, path, before: index })
     }
 
-    /// The step after which the subject passes again without losses, if that is soon.
-    fn passes_again(&self) -> Option<&DiskStep> {
-        let later = self.subject.steps().iter().enumerate().skip(self.point.steps);
+    /// The operation after which the subject passes again without losses, if that is soon.
+    fn passes_again(&self) -> Option<&DiskOperation> {
+        let later = self.subject.operations().iter().enumerate().skip(self.point.operations);
         let passes = |index: usize| {
-            let point = CrashPoint { steps: index + 1, ..self.point.clone() };
+            let point = CrashPoint { operations: index + 1, ..self.point.clone() };
             self.subject.test(&point, &[]).verdict == StateVerdict::Passed
         };
-        later.take(LOOKAHEAD_STEPS).find(|(index, _)| passes(*index)).map(|(_, step)| step)
+        later
+            .take(LOOKAHEAD_OPERATIONS)
+            .find(|(index, _)| passes(*index))
+            .map(|(_, operation)| operation)
     }
 
     /// Whether the journal of ext4 forbids these losses: it would lose more with a lost change, or
@@ -314,10 +318,10 @@ impl FailingState<'_> {
     fn is_forbidden_on_ext4(&self, unsynced: &Unsynced) -> bool {
         let file_system = FileSystem::Ext4;
         let journaled = Unsynced { file_system, ..unsynced.clone() };
-        let steps = &self.subject.steps()[..self.point.steps];
-        let last_sync = steps.iter().rfind(|step| {
-            matches!(step.kind, DiskStepKind::Sync | DiskStepKind::SyncDirectory)
-                && step.error.is_none()
+        let operations = &self.subject.operations()[..self.point.operations];
+        let last_sync = operations.iter().rfind(|operation| {
+            matches!(operation.kind, DiskOperationKind::Sync | DiskOperationKind::SyncDirectory)
+                && operation.error.is_none()
         });
 
         let is_committed = |loss: &Loss| {
@@ -355,8 +359,8 @@ impl FailingState<'_> {
         if !unaligned.is_empty() && file_system == FileSystem::Ext4 {
             let files: Vec<_> = unaligned.iter().filter_map(|loss| other.file_of(loss)).collect();
             let is_same_file = |loss| other.file_of(loss).is_some_and(|file| files.contains(&file));
-            let steps = &self.subject.steps()[..point.steps];
-            let states = StateSequence::new(&other, steps, SectorWrites::Atomic).first();
+            let operations = &self.subject.operations()[..point.operations];
+            let states = StateSequence::new(&other, operations, SectorWrites::Atomic).first();
             let same =
                 states.iter().filter(|state| matches!(&state[..], [loss] if is_same_file(loss)));
             candidates = same.map(|shape| [&aligned[..], shape].concat()).collect();

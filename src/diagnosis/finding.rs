@@ -9,8 +9,8 @@ use crate::subject::Complaint;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mistake {
-    /// A file or a directory was not synced before a step that relies on it. Adding the sync fixes
-    /// the failure.
+    /// A file or a directory was not synced before an operation that relies on it. Adding the sync
+    /// fixes the failure.
     MissingSync,
     /// One write has survived in part. No sync can prevent that.
     TornWrite,
@@ -18,7 +18,7 @@ pub enum Mistake {
     EarlyAcknowledgement,
     /// Nothing was lost, but the recovery does not find what was acknowledged. Either may be wrong.
     NotRecovered,
-    /// Nothing was lost, but the recovery cannot handle the state between two steps.
+    /// Nothing was lost, but the recovery cannot handle the state between two operations.
     NotAtomic,
     /// A call has failed, and the subject has gone on as if it had not.
     IgnoredError,
@@ -40,7 +40,7 @@ impl Mistake {
             Self::TornWrite => "a torn write",
             Self::EarlyAcknowledgement => "an early acknowledgement",
             Self::NotRecovered => "acknowledged work that is not recovered",
-            Self::NotAtomic => "an unrecoverable step",
+            Self::NotAtomic => "an unrecoverable operation",
             Self::IgnoredError => "an ignored error",
             Self::AfterError => "a bad state after an error",
             Self::NoLoss => "a failure that needs no loss",
@@ -55,11 +55,11 @@ impl Mistake {
 pub struct Likeness {
     /// The file that the failure is about, if it is about one.
     pub file: Option<String>,
-    /// The kinds of the steps of the explanation, and which of them are on the same file.
+    /// The kinds of the operations of the explanation, and which of them are on the same file.
     pub shape: String,
     /// The complaint, without numbers and without the names of the explanation's files.
     pub symptom: String,
-    /// The call stacks of those steps, if they are known.
+    /// The call stacks of those operations, if they are known.
     pub stacks: Vec<String>,
 }
 
@@ -69,11 +69,11 @@ pub struct Likeness {
 pub struct CrashFinding {
     /// The kind of mistake.
     pub mistake: Mistake,
-    /// Equal for failures with the same mistake at the same kind of step.
+    /// Equal for failures with the same mistake at the same kind of operation.
     pub signature: String,
     /// Its likeness to failures in other files.
     pub likeness: Likeness,
-    /// The steps that matter, and what the power failure has left: one sentence each.
+    /// The operations that matter, and what the power failure has left: one sentence each.
     pub explanation: Vec<String>,
     /// The reason why the check rejects that state.
     pub complaint: Complaint,
@@ -85,18 +85,18 @@ pub struct CrashFinding {
     pub file_systems: Vec<FileSystem>,
     /// Whether the rules of ext4 forbid the state. A try that has passed there does not show that.
     pub is_forbidden_on_ext4: bool,
-    /// The steps of the explanation, the lost ones, and the last few before the power failure, in
-    /// order.
-    pub steps: Vec<ShownStep>,
+    /// The operations of the explanation, the lost ones, and the last few before the power failure,
+    /// in order.
+    pub operations: Vec<ShownOperation>,
 }
 
-/// A step near a failure.
+/// An operation near a failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct ShownStep {
+pub struct ShownOperation {
     /// Its number, from 1.
     pub number: usize,
-    /// The step in words.
+    /// The operation in words.
     pub clause: String,
     /// Whether the power failure has undone it, or a part of it.
     pub is_lost: bool,
@@ -105,8 +105,8 @@ pub struct ShownStep {
 }
 
 impl CrashFinding {
-    /// Whether the same code has made both mistakes. Without call stacks, the same kinds of steps
-    /// with the same complaint count as that.
+    /// Whether the same code has made both mistakes. Without call stacks, the same kinds of
+    /// operations with the same complaint count as that.
     #[must_use]
     pub fn is_same_mistake(&self, other: &Self) -> bool {
         if self.signature == other.signature {

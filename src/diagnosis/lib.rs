@@ -16,5 +16,5 @@ pub mod finding;
 pub mod reduction;
 pub mod sentences;
 pub mod states;
-pub mod step;
+pub mod operation;
 pub mod subject;

@@ -20,8 +20,8 @@ use elara_base::node::unsynced::{FileSystem, Loss, LostPart, PendingChange, SECT
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::SortedSet;
 
+use crate::operation::DiskOperation;
 use crate::states::space::StateSpace;
-use crate::step::DiskStep;
 
 /// The number of the latest changes, files, writes and runs of sectors that are lost one by one.
 const RECENT: usize = 8;
@@ -57,7 +57,7 @@ pub enum SectorWrites {
 /// The sequence of the states of one crash point, each as a list of losses.
 pub struct StateSequence<'a> {
     space: StateSpace<'a>,
-    steps: &'a [DiskStep],
+    operations: &'a [DiskOperation],
 }
 
 /// The states that follow the [first ones](StateSequence::first).
@@ -69,9 +69,13 @@ pub struct FurtherStates {
 }
 
 impl<'a> StateSequence<'a> {
-    /// The states after these steps.
-    pub fn new(unsynced: &'a Unsynced, steps: &'a [DiskStep], sectors: SectorWrites) -> Self {
-        Self { space: StateSpace::new(unsynced, sectors == SectorWrites::MayTear), steps }
+    /// The states after these operations.
+    pub fn new(
+        unsynced: &'a Unsynced,
+        operations: &'a [DiskOperation],
+        sectors: SectorWrites,
+    ) -> Self {
+        Self { space: StateSpace::new(unsynced, sectors == SectorWrites::MayTear), operations }
     }
 
     /// The states that every crash point gets, the simplest first. The first one has no loss.
@@ -83,7 +87,7 @@ impl<'a> StateSequence<'a> {
         let mut singles: Vec<_> = changes.iter().rev().take(RECENT).cloned().collect();
         for (age, space) in files.iter().rev().take(RECENT).enumerate() {
             if age < SHAPED_FILES {
-                singles.extend(space.first_shapes(self.steps, *tears_sectors));
+                singles.extend(space.first_shapes(self.operations, *tears_sectors));
             } else {
                 singles.push(space.file.loss(LostPart::Tail(0)));
                 singles.push(space.file.loss(space.zeros_from(0)));
@@ -111,7 +115,7 @@ impl<'a> StateSequence<'a> {
         let lists_max = (wanted + 1).saturating_mul(LISTS_PER_STATE);
 
         // After the combinations come random states. If all are enumerated, the two alternate.
-        let mut stream = Stream::new(0, Purpose::Power, self.steps.len() as u64, 0);
+        let mut stream = Stream::new(0, Purpose::Power, self.operations.len() as u64, 0);
         let combinations = self.combinations(&mut stream);
         let is_enumerated = count <= ENUMERATED_MAX;
         let rest = (0..count).take(lists_max).flat_map(|number| {
@@ -170,8 +174,8 @@ impl<'a> StateSequence<'a> {
     fn likely_losses(&self) -> Vec<Vec<Loss>> {
         let StateSpace { unsynced, files, tears_sectors, .. } = &self.space;
         let shapes = files.iter().rev().take(RECENT).map(|file| {
-            let mut losses = file.first_shapes(self.steps, *tears_sectors);
-            losses.extend(file.further_shapes(self.steps, *tears_sectors));
+            let mut losses = file.first_shapes(self.operations, *tears_sectors);
+            losses.extend(file.further_shapes(self.operations, *tears_sectors));
             let mut seen = SortedSet::new();
             losses.retain(|loss| seen.insert(self.space.key(std::slice::from_ref(loss))));
             losses

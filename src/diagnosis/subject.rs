@@ -1,15 +1,15 @@
-//! The interface of anything that can lose power at a chosen step.
+//! The interface of anything that can lose power at a chosen operation.
 
 use elara_base::node::unsynced::{AddedSync, FileSystem, Loss, Unsynced};
 use serde::{Deserialize, Serialize};
 
-use crate::step::{DiskStep, masked};
+use crate::operation::{DiskOperation, masked};
 
 /// A moment at which power fails, and the disk's rules until then.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CrashPoint {
-    /// The number of steps that have happened.
-    pub steps: usize,
+    /// The number of operations that have happened.
+    pub operations: usize,
     /// The rules of the disk.
     pub file_system: FileSystem,
     /// A sync that the disk adds to those of the subject.
@@ -54,18 +54,18 @@ pub enum StateVerdict {
     Unknown(String),
 }
 
-/// A program or a node whose steps are known, and which can lose power after any of them. All
+/// A program or a node whose operations are known, and which can lose power after any of them. All
 /// methods are pure functions of their arguments, so results do not depend on threads.
 pub trait Subject: Sync {
     /// Its name in a sentence: "n1", "The program".
     fn name(&self) -> String;
 
-    /// Its steps, in order.
-    fn steps(&self) -> &[DiskStep];
+    /// Its operations, in order.
+    fn operations(&self) -> &[DiskOperation];
 
-    /// The steps that it takes if no error is injected.
-    fn steps_without_error(&self) -> &[DiskStep] {
-        self.steps()
+    /// The operations that it takes if no error is injected.
+    fn operations_without_error(&self) -> &[DiskOperation] {
+        self.operations()
     }
 
     /// Whether it is killed at a crash point, while the machine keeps its power.
@@ -85,7 +85,7 @@ pub trait Subject: Sync {
         true
     }
 
-    /// The place in the source at which it takes the step with this index, such as
+    /// The place in the source at which it makes the operation with this index, such as
     /// `put at src/io.rs:9, called from save at src/store.rs:41`. It may be slow.
-    fn place(&self, step: usize) -> Option<String>;
+    fn place(&self, operation: usize) -> Option<String>;
 }

@@ -24,7 +24,7 @@ use elara_base::words::{count_of, format_duration, join_list};
 use elara_checkers::Observation;
 use elara_run::report::ViolationReport;
 use elara_run::state::readable;
-use elara_simulation::client::step::{PlayedStep, SYNC_WORK, Step};
+use elara_simulation::steps::plan::{PlayedStep, SYNC_WORK, Step};
 
 use crate::render::Renderer;
 use crate::selection::{Selection, decisive_event};

@@ -14,7 +14,7 @@
 //! of any one of them is missing. The explanation is about the one that has answered a client.
 
 pub mod states;
-pub mod steps;
+pub mod operations;
 pub mod subject;
 mod unwritten;
 
@@ -28,8 +28,8 @@ use elara_base::words::format_duration;
 use elara_base::words::losses::loss_clauses;
 use elara_diagnosis::diagnosis::{CrashDiagnosis, diagnose};
 use elara_diagnosis::finding::{CrashFinding, Mistake};
+use elara_diagnosis::operation::DiskOperation;
 use elara_diagnosis::reduction::{Granularity, ListedLoss, are_too_many_for_servers, reduce};
-use elara_diagnosis::step::DiskStep;
 use elara_diagnosis::subject::{CrashPoint, StateVerdict, Subject};
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
@@ -40,8 +40,8 @@ use elara_scenario::Scenario;
 use elara_simulation::outcome::NodePowerLoss;
 use elara_simulation::world::fault::Target;
 
+use crate::diagnosis::operations::OperationMoment;
 use crate::diagnosis::states::StateTrials;
-use crate::diagnosis::steps::StepMoment;
 use crate::diagnosis::subject::{ScenarioSubject, SubjectMode};
 use crate::losses::{self, listed_outage};
 use crate::trials::{TrialBudget, event_cost};
@@ -154,7 +154,8 @@ fn add_experiments(
     }
 
     // A rule that is broken before any loss points to another bug.
-    let first_mistake = explanation.first_mistake().map_or(explanation.at, |step| step.at);
+    let first_mistake =
+        explanation.first_mistake().map_or(explanation.at, |operation| operation.at);
     if !may_explain(explanation, run, &lost, first_mistake)
         || (has_slow_start && are_too_many_for_servers(&lost))
     {
@@ -207,17 +208,19 @@ fn outage_of<'a>(run: &'a RunReport, loss: &ListedLoss) -> Option<&'a NodePowerL
 }
 
 /// Whether any of these losses of unsynced data can have caused the violation. If the explanation
-/// marks a step as the first mistake, the loss must come by `until`. The loss must also hit that
-/// step's node, or follow the first claim (such as a vote) that the explanation shows, if any: a
-/// node can forget only what it has already claimed.
+/// marks an operation as the first mistake, the loss must come by `until`. The loss must also hit
+/// that operation's node, or follow the first claim (such as a vote) that the explanation shows, if
+/// any: a node can forget only what it has already claimed.
 fn may_explain(
     explanation: &Explanation,
     run: &RunReport,
     lost: &[ListedLoss],
     until: Instant,
 ) -> bool {
-    let shown =
-        explanation.steps.iter().filter_map(|step| run.recording.event(*step.events.first()?));
+    let shown = explanation
+        .steps
+        .iter()
+        .filter_map(|operation| run.recording.event(*operation.events.first()?));
     let first_claim = shown.filter(|event| event.claim().is_some()).map(|event| event.at).min();
 
     lost.iter().filter_map(|loss| outage_of(run, loss)).any(|outage| {
@@ -284,7 +287,7 @@ impl<'a> LossCause<'a> {
     /// Examines the nodes that have lost data, until one shows a mistake such as a missing fsync.
     /// Returns that diagnosis, and the scenario that shows it.
     pub fn diagnose(&self, effort: Effort) -> Option<(CrashDiagnosis, Scenario)> {
-        let all = steps::of_run(&self.run);
+        let all = operations::of_run(&self.run);
         let mut outages: Vec<(usize, NodeId)> =
             self.losses.iter().rev().map(|loss| (loss.fault, loss.node)).collect();
         outages.dedup();
@@ -306,11 +309,12 @@ impl<'a> LossCause<'a> {
     }
 
     /// Prepares a crash test of one node, which moves the power failure with the index `fault`
-    /// across the node's steps (disk operations and sends) since its previous outage. `all` has the
-    /// steps of all nodes. `None` if the node has no such steps, or if one has failed.
+    /// across the node's disk operations and sends since its previous outage. `all`
+    /// has the operations of all nodes. `None` if the node has no such operations, or if one has
+    /// failed.
     fn subject(
         &self,
-        all: &[(StepMoment, DiskStep)],
+        all: &[(OperationMoment, DiskOperation)],
         fault: usize,
         node: NodeId,
     ) -> Option<ScenarioSubject<'a>> {
@@ -327,12 +331,13 @@ impl<'a> LossCause<'a> {
 
         let of_node =
             all.iter().filter(|(moment, _)| moment.node == node && events.contains(&moment.event));
-        let (moments, steps): (Vec<StepMoment>, Vec<DiskStep>) = of_node.cloned().unzip();
-        if steps.is_empty() || steps.iter().any(|step| step.error.is_some()) {
+        let (moments, operations): (Vec<OperationMoment>, Vec<DiskOperation>) =
+            of_node.cloned().unzip();
+        if operations.is_empty() || operations.iter().any(|operation| operation.error.is_some()) {
             return None;
         }
 
-        // At another step, a role such as `leader` may be another node.
+        // At another operation, a role such as `leader` may be another node.
         let mut scenario = self.scenario.clone();
         let span = self.run.overview.faults.iter().find(|span| span.index as usize == fault)?;
         let failure = losses::power_failure(&mut scenario, fault)?;
@@ -340,7 +345,7 @@ impl<'a> LossCause<'a> {
         failure.loses.retain(|(node, _)| span.nodes.contains(node));
 
         let mode = SubjectMode::Diagnosis;
-        Some(ScenarioSubject { trials: self.trials, scenario, fault, mode, moments, steps })
+        Some(ScenarioSubject { trials: self.trials, scenario, fault, mode, moments, operations })
     }
 
     /// Runs the crash test of one node. Returns the node's mistake, and the scenario that shows it;
@@ -353,15 +358,17 @@ impl<'a> LossCause<'a> {
         let node = subject.moments[0].node;
         let node_losses = losses::of_node(&self.losses, subject.fault, node);
         let file_system = self.scenario.disk.file_system;
-        let point = CrashPoint { steps: subject.steps.len(), file_system, added_sync: None };
-        // If a power failure right after the last step does no harm, its original time is kept.
+        let point =
+            CrashPoint { operations: subject.operations.len(), file_system, added_sync: None };
+        // If a power failure right after the last operation does no harm, its original time is
+        // kept.
         if !matches!(subject.test(&point, &node_losses).verdict, StateVerdict::Failed(_)) {
             subject.mode = SubjectMode::DiagnosisAtMoment;
         }
         let mut diagnosis = diagnose(&subject, &point, &node_losses)?;
 
-        // All mistakes but a missing sync are concluded from the last step and the losses of one
-        // disk, which must then be all that matters.
+        // All mistakes but a missing sync are concluded from the last operation and the losses of
+        // one disk, which must then be all that matters.
         let is_only_cause =
             node_losses.len() == self.losses.len() && subject.mode == SubjectMode::Diagnosis;
         let is_proven = match diagnosis.finding.mistake {

@@ -25,5 +25,6 @@ pub mod summary;
 pub mod sweep;
 pub mod shrink;
 pub mod testing;
+pub mod this_test;
 pub mod trials;
 pub mod variations;

@@ -358,7 +358,8 @@ impl SmallestFailure {
         options: &ShrinkOptions<'_>,
         effort: Effort,
     ) -> Result<Option<Self>, RunError> {
-        let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..scenario.clone() };
+        let scenario =
+            Scenario { seed: run.seed, without: run.without.clone(), ..scenario.clone() };
         ShrinkError::recover(Self::find(system, &run.file_of(scenario), options, effort), run)
     }
 

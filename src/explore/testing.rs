@@ -18,6 +18,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use std::{env, fs};
 
+pub use crate::this_test::command_of_this_test;
 use elara_base::system::Description;
 use elara_base::words::count_of;
 use elara_checkers::When;
@@ -27,7 +28,6 @@ use elara_run::repeat::{Repeater, difference_notice};
 pub use elara_run::report::{Exposure, Tolerance};
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::systems::{System, shipped};
-pub use elara_run::this_test::command_of_this_test;
 use elara_run::{run_explained, run_on, searches_off};
 use elara_scenario::book::descriptions;
 use elara_scenario::{Annotations, Scenario, ScenarioFile, seed};

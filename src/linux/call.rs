@@ -5,8 +5,8 @@
 //! a signal has arrived; and sometimes for no reason. So it always checks its condition first, then
 //! its deadline, and then blocks. What it must remember is in [`Progress`].
 //!
-//! Each such run of the handler is an *attempt*. A *step* is one turn of the node in the
-//! simulation, in which its threads run. Virtual time passes between steps.
+//! Each such run of the handler is an *attempt*. Virtual time passes only between the
+//! node's turns.
 
 use std::any::Any;
 use std::os::fd::BorrowedFd;
@@ -37,7 +37,7 @@ pub(crate) struct Call<'a> {
     pub pid: Pid,
     pub memory: Memory,
     pub progress: Progress,
-    /// Whether other calls of this step had used the disk when this attempt began.
+    /// Whether other calls of this turn had used the disk when this attempt began.
     pub began_with_pending_disk_io: bool,
     /// The events that the thread waits for, once the handler has called [`block`](Self::block).
     pub wait: Option<Wait>,
@@ -54,7 +54,7 @@ pub(crate) struct Progress {
     /// Any other state of the handler. It is dropped when the call ends or the thread is killed.
     pub state: Option<Box<dyn Any>>,
     deadline: Option<LocalTime>,
-    /// Whether its deadline is a reading of the wall clock, so that a step of that clock moves it.
+    /// Whether its deadline is a reading of the wall clock, so that a clock step moves it.
     follows_wall_clock: bool,
     /// The first description that the call has looked up. As in Linux, it stays open if another
     /// thread closes its descriptor.
@@ -136,29 +136,29 @@ impl Call<'_> {
         BLOCKED
     }
 
-    /// Blocks until the present step is over, so that the program's output so far is sent and the
+    /// Blocks until the present turn is over, so that the program's output so far is sent and the
     /// node's time has caught up. Call it before an operation during which the whole node waits.
-    pub fn end_step_first(&mut self) -> Result {
+    pub fn end_turn_first(&mut self) -> Result {
         if self.progress.has_blocked {
             return Ok(());
         }
-        Err(self.end_step())
+        Err(self.end_turn())
     }
 
-    /// Whether waiting for the next step can help this call. It cannot if the call has blocked
-    /// before and no other call has used the disk in this step: the next attempt would be the same
+    /// Whether waiting for the next turn can help this call. It cannot if the call has blocked
+    /// before and no other call has used the disk in this turn: the next attempt would be the same
     /// as this one.
-    pub const fn may_end_step(&self) -> bool {
+    pub const fn may_end_turn(&self) -> bool {
         !self.progress.has_blocked || self.began_with_pending_disk_io
     }
 
-    /// Ends the present step now. The handler runs again in the next one.
+    /// Ends the present turn now. The handler runs again in the next one.
     #[must_use]
-    pub fn end_step(&mut self) -> Errno {
-        assert!(self.may_end_step(), "a restarted call makes progress");
-        self.kernel.must_end_step = true;
-        let next_step = self.kernel.next_step.clone();
-        self.block([&next_step], None, OnSignal::Wait)
+    pub fn end_turn(&mut self) -> Errno {
+        assert!(self.may_end_turn(), "a restarted call makes progress");
+        self.kernel.must_end_turn = true;
+        let next_turn = self.kernel.next_turn.clone();
+        self.block([&next_turn], None, OnSignal::Wait)
     }
 
     /// Fails the call because it needs a feature that elara does not support. If the program ends

@@ -2,7 +2,7 @@
 //!
 //! A program takes no time to compute. But each read of a clock and each system call takes a
 //! little, or a program that waits for a deadline in a loop would never end. So these clocks run
-//! ahead of the node's during a *step*, one turn of the node in the simulation. The step ends when
+//! ahead of the node's during a turn. The turn ends when
 //! they are too far ahead.
 //!
 //! The clocks differ a little between the nodes, like real ones. Some languages derive their first

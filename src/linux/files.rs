@@ -15,8 +15,7 @@
 //! from which the next start builds the tree again. Content is only on the disk, so reads and
 //! writes take its time and suffer its faults.
 //!
-//! A *command* is the program of a crash test. A server starts in a real folder too. A *step* is
-//! one turn of the node in the simulation.
+//! A *command* is the program of a crash test. A server starts in a real folder too.
 
 mod cache;
 mod change;
@@ -101,7 +100,7 @@ pub(crate) struct Files {
     /// The background syncs, by the numbers of their tickets.
     syncs: BTreeMap<u64, Rc<RunningSync>>,
     closed: disk::Closed,
-    /// Whether this step has used the disk. Those operations complete later in virtual time, so a
+    /// Whether this turn has used the disk. Those operations complete later in virtual time, so a
     /// crash may still undo them.
     pub has_pending_disk_io: bool,
     /// When the disk last failed a call, unless the program has recovered from that.
@@ -181,8 +180,8 @@ impl Files {
         }
     }
 
-    /// Closes the disk files whose handles were dropped during the step.
-    pub fn after_step(&mut self, machine: &mut Machine<'_>) {
+    /// Closes the disk files whose handles were dropped during the turn.
+    pub fn after_turn(&mut self, machine: &mut Machine<'_>) {
         self.has_pending_disk_io = false;
         for file in self.closed.take() {
             machine.disk().close(file);

@@ -5,7 +5,7 @@ mod end;
 mod launch;
 mod operator;
 mod stalls;
-mod turn;
+mod slice;
 mod waits;
 
 use std::collections::BTreeMap;
@@ -43,7 +43,7 @@ use crate::transport::Tracer;
 use crate::usage::TimeAccount;
 use crate::wait_queue::WaitQueue;
 
-/// How far the program's clocks may run ahead of the node's before a step ends.
+/// How far the program's clocks may run ahead of the node's before a turn ends.
 const LEAD_MAX: Duration = Duration::from_millis(1);
 
 /// The number of bytes that a program may write to its standard streams without ever being idle.
@@ -61,7 +61,7 @@ pub enum StartError {
 /// The work of a program until all its threads were blocked, or until the node's time had to catch
 /// up.
 #[derive(Debug)]
-pub struct KernelStep {
+pub struct KernelTurn {
     /// The bytes that it has written to its standard output.
     pub output: Vec<u8>,
     /// The bytes that it has written to its standard error.
@@ -72,11 +72,11 @@ pub struct KernelStep {
     pub assertions: Vec<u8>,
     /// The packets that it sends to other nodes.
     pub packets: Vec<(NodeId, Packet)>,
-    /// The time after which the next step is due, unless some input comes first.
+    /// The time after which the next turn is due, unless some input comes first.
     pub next_after: Option<Duration>,
     /// How the program has ended, if it has.
     pub end: Option<ProgramEnd>,
-    /// The last unsupported feature that it has tried to use in this step, with any advice. It may
+    /// The last unsupported feature that it has tried to use in this turn, with any advice. It may
     /// be the reason why the program ends.
     pub refused: Option<String>,
 }
@@ -105,14 +105,14 @@ pub struct Kernel {
     pub(crate) process_changes: WaitQueue,
     /// Woken when a signal becomes pending.
     pub(crate) signal_arrivals: WaitQueue,
-    /// Woken at the start of each step.
-    pub(crate) next_step: WaitQueue,
-    pub(crate) must_end_step: bool,
+    /// Woken at the start of each turn.
+    pub(crate) next_turn: WaitQueue,
+    pub(crate) must_end_turn: bool,
     /// Whether a process is about to end.
     pub(crate) has_dying_process: bool,
-    /// See [`KernelStep::refused`].
+    /// See [`KernelTurn::refused`].
     pub(crate) refused: Option<String>,
-    /// See [`KernelStep::assertions`].
+    /// See [`KernelTurn::assertions`].
     pub(crate) assertions: Vec<u8>,
     pub(crate) end: Option<ProgramEnd>,
     pub(crate) tracer: Tracer,
@@ -133,7 +133,7 @@ pub struct Kernel {
 }
 
 impl Kernel {
-    /// Loads a program. It runs at the first [`step`](Self::step).
+    /// Loads a program. It runs at the first [`take_turn`](Self::take_turn).
     ///
     /// # Errors
     /// If the disk cannot be read, the program cannot be executed, or the machine forbids tracing.
@@ -186,8 +186,8 @@ impl Kernel {
             last_pid: pid,
             process_changes: WaitQueue::default(),
             signal_arrivals: WaitQueue::default(),
-            next_step: WaitQueue::default(),
-            must_end_step: false,
+            next_turn: WaitQueue::default(),
+            must_end_turn: false,
             has_dying_process: false,
             refused: None,
             assertions: Vec::new(),
@@ -236,13 +236,13 @@ impl Kernel {
         self.streams.close_input();
     }
 
-    /// Takes a packet from another node. A [`step`](Self::step) must follow.
+    /// Takes a packet from another node. A [`take_turn`](Self::take_turn) must follow.
     pub fn receive(&mut self, from: NodeId, packet: Packet, machine: &Machine<'_>) {
         self.clock.update(machine);
         self.network.receive(from, packet, self.clock.now());
     }
 
-    /// Takes the result of a background sync. A [`step`](Self::step) must follow.
+    /// Takes the result of a background sync. A [`take_turn`](Self::take_turn) must follow.
     pub fn on_synced(&mut self, ticket: DiskTicket, result: DiskResult) {
         self.files.on_synced(ticket, result);
     }
@@ -269,19 +269,19 @@ impl Kernel {
     /// Runs the program until all its threads are blocked, or until the node's time must catch up.
     ///
     /// # Panics
-    /// If the program has ended in an earlier step.
-    pub fn step(&mut self, machine: &mut Machine<'_>) -> KernelStep {
+    /// If the program has ended in an earlier turn.
+    pub fn take_turn(&mut self, machine: &mut Machine<'_>) -> KernelTurn {
         assert!(self.end.is_none(), "a program that has ended takes no more steps");
 
         self.clock.update(machine);
-        self.must_end_step = false;
-        self.next_step.wake();
+        self.must_end_turn = false;
+        self.next_turn.wake();
         self.process_due_events(machine);
 
-        while self.may_continue_step(machine)
+        while self.may_continue_turn(machine)
             && let Some(tid) = self.scheduler.pick(&self.runnable_threads().collect::<Vec<_>>())
         {
-            self.run_turn(tid, machine);
+            self.run_slice(tid, machine);
         }
 
         // In a crash test, writes to shared mappings reach the disk before any output, and before
@@ -289,7 +289,7 @@ impl Kernel {
         if self.end.is_some() || self.streams.has_output() {
             self.files.write_stores(machine);
         }
-        self.files.after_step(machine);
+        self.files.after_turn(machine);
 
         let packets = self.network.take_output(self.clock.now());
         let line_order = self.streams.take_line_order();
@@ -307,8 +307,8 @@ impl Kernel {
             self.end = Some(ProgramEnd::Aborted("the real machine failed".to_owned()));
         }
 
-        let next_after = self.next_step_at().map(|at| at.since(machine.now()));
-        KernelStep {
+        let next_after = self.next_turn_at().map(|at| at.since(machine.now()));
+        KernelTurn {
             output,
             errors,
             line_order,
@@ -320,19 +320,19 @@ impl Kernel {
         }
     }
 
-    /// Whether another thread may run in this step. In a crash test, output ends the step, so that
+    /// Whether another thread may run in this turn. In a crash test, output ends the turn, so that
     /// no later disk operation seems to precede that output.
-    fn may_continue_step(&self, machine: &Machine<'_>) -> bool {
+    fn may_continue_turn(&self, machine: &Machine<'_>) -> bool {
         self.end.is_none()
-            && !self.must_end_step
+            && !self.must_end_turn
             && !(self.kind.has_exact_order() && self.streams.has_output())
             && self.clock.now().since(machine.now()) <= LEAD_MAX
     }
 
-    /// When the next step is due. If the program is idle, this also resets the counts of its busy
+    /// When the next turn is due. If the program is idle, this also resets the counts of its busy
     /// period.
-    fn next_step_at(&mut self) -> Option<LocalTime> {
-        if self.must_end_step || self.runnable_threads().next().is_some() {
+    fn next_turn_at(&mut self) -> Option<LocalTime> {
+        if self.must_end_turn || self.runnable_threads().next().is_some() {
             return Some(self.clock.now());
         }
 
@@ -366,7 +366,7 @@ impl Kernel {
                 machine.tap(Tapped::Frame(frame));
             }
         }
-        // From these lengths, `line_order` is computed at the end of the step.
+        // From these lengths, `line_order` is computed at the end of the turn.
         self.streams.record_output_lengths();
     }
 

@@ -14,7 +14,7 @@
 //!
 //! One thread runs at a time, until its next system call. A handler that cannot finish names what
 //! it waits for, and runs again from its start when that has changed. When all threads are blocked,
-//! the [`KernelStep`] is over, and virtual time may pass.
+//! the [`KernelTurn`] is over, and virtual time may pass.
 //!
 //! To add a system call, change its row in `table.rs`, write its handler in `calls/`, and a probe
 //! in `tests/linux/probes`.
@@ -54,7 +54,7 @@ mod wait_queue;
 pub use crate::files::PageCache;
 pub use crate::host_error::{catch_host_error, has_host_error};
 pub use crate::kernel::{
-    Kernel, KernelStep, Launch, LaunchKind, ProgramEnd, SideCommand, StallPoint, StartError,
+    Kernel, KernelTurn, Launch, LaunchKind, ProgramEnd, SideCommand, StallPoint, StartError,
     WatchedCall,
 };
 pub use crate::network::{Packet, address_of, frames_of};

@@ -182,14 +182,14 @@ impl Network {
         payloads.flat_map(|payload| frames_of(&Packet(payload), [self.host.node; 2]))
     }
 
-    /// Takes the packets for other nodes, at the end of a step.
+    /// Takes the packets for other nodes, at the end of a turn.
     pub fn take_output(&mut self, now: LocalTime) -> Vec<(NodeId, Packet)> {
         let mut output = self.udp.borrow_mut().take_output();
         output.extend(self.tcp.borrow_mut().take_output(now));
         output
     }
 
-    /// When the next step must begin at the latest. It is called after `take_output`.
+    /// When the next turn must begin at the latest. It is called after `take_output`.
     pub fn next_timeout(&self) -> Option<LocalTime> {
         self.tcp.borrow().next_timeout()
     }

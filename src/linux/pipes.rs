@@ -448,7 +448,7 @@ impl StandardStreams {
     }
 
     /// The stream of each line break, in the order of the writes; empty unless both streams have
-    /// bytes. See [`KernelStep::line_order`](crate::KernelStep::line_order). Call it before
+    /// bytes. See [`KernelTurn::line_order`](crate::KernelTurn::line_order). Call it before
     /// `take_output`.
     pub fn take_line_order(&mut self) -> Vec<OutputStream> {
         let has_both = self.lengths.last().is_some_and(|last| !last.contains(&0));

@@ -28,26 +28,26 @@ const BACKOFF_MAX: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Strategy {
-    /// Any thread runs next, for at most this many calls. Short turns interleave finely; long ones
+    /// Any thread runs next, for at most this many calls. Short slices interleave finely; long ones
     /// let a thread get far ahead.
-    Turns(u64),
+    Slices(u64),
     /// The thread with the highest priority runs. At a few points it falls to the lowest. Source:
     /// Burckhardt et al., "A Randomized Scheduler with Probabilistic Guarantees of Finding Bugs"
     /// (PCT, ASPLOS 2010).
     Priorities,
-    /// As with long turns. But one thread runs only when no other can, and even then it is
+    /// As with long slices. But one thread runs only when no other can, and even then it is
     /// sometimes held up.
     Starvation,
 }
 
 const STRATEGIES: [Strategy; 4] =
-    [Strategy::Turns(3), Strategy::Turns(200), Strategy::Priorities, Strategy::Starvation];
+    [Strategy::Slices(3), Strategy::Slices(200), Strategy::Priorities, Strategy::Starvation];
 
 #[derive(Debug)]
 pub(crate) struct Scheduler {
     random: Stream,
     strategy: Strategy,
-    /// The number of calls that remain in the present turn.
+    /// The number of calls that remain in the present slice.
     calls_left: u64,
     /// The priority of each thread. A new thread gets a positive one.
     priorities: BTreeMap<Pid, i64>,
@@ -100,7 +100,7 @@ impl Scheduler {
         assert!(self.priorities.remove(&thread).is_some(), "a thread is removed once");
     }
 
-    /// Begins the turn of one of these threads.
+    /// Begins the slice of one of these threads.
     pub fn pick(&mut self, runnable: &[Pid]) -> Option<Pid> {
         if runnable.is_empty() {
             return None;
@@ -108,10 +108,10 @@ impl Scheduler {
 
         let not_starving: Vec<Pid> =
             runnable.iter().copied().filter(|&thread| Some(thread) != self.starving).collect();
-        let (thread, turn_max) = match self.strategy {
-            Strategy::Turns(turn_max) => (self.random.pick(runnable), turn_max),
+        let (thread, slice_max) = match self.strategy {
+            Strategy::Slices(slice_max) => (self.random.pick(runnable), slice_max),
             Strategy::Priorities => {
-                // A turn is one call, so that a thread with a higher priority preempts at once.
+                // A slice is one call, so that a thread with a higher priority preempts at once.
                 (runnable.iter().max_by_key(|thread| self.priorities[thread]), 1)
             }
             Strategy::Starvation => {
@@ -119,16 +119,16 @@ impl Scheduler {
             }
         };
 
-        self.calls_left = 1 + self.random.below(turn_max);
+        self.calls_left = 1 + self.random.below(slice_max);
         thread.copied()
     }
 
-    /// Counts a call of the running thread. Returns whether its turn continues.
-    pub fn continues_turn(&mut self, thread: Pid) -> bool {
+    /// Counts a call of the running thread. Returns whether its slice continues.
+    pub fn continues_slice(&mut self, thread: Pid) -> bool {
         // Now and then, demote the running thread, or make it the starving one.
         match self.strategy {
             Strategy::Priorities if self.random.below(CALLS_PER_CHANGE) == 0 => {
-                self.yield_turn(thread);
+                self.yield_slice(thread);
             }
             Strategy::Starvation if self.random.below(CALLS_PER_CHANGE) == 0 => {
                 self.starving = Some(thread);
@@ -140,8 +140,8 @@ impl Scheduler {
         self.calls_left > 0 && self.starving != Some(thread)
     }
 
-    /// Ends a thread's turn, and puts it behind all others.
-    pub fn yield_turn(&mut self, thread: Pid) {
+    /// Ends a thread's slice, and puts it behind all others.
+    pub fn yield_slice(&mut self, thread: Pid) {
         self.lowest -= 1;
         *self.priorities.get_mut(&thread).expect("it runs") = self.lowest;
         self.calls_left = 0;
@@ -201,7 +201,7 @@ mod tests {
         while calls.len() < 20_000 {
             let thread = scheduler.pick(&[1, 2, 3]).expect("they can run");
             calls.push(thread);
-            while scheduler.continues_turn(thread) {
+            while scheduler.continues_slice(thread) {
                 calls.push(thread);
             }
         }
@@ -217,12 +217,13 @@ mod tests {
     }
 
     #[test]
-    fn short_turns_interleave_and_priorities_do_not() {
+    fn short_slices_interleave_and_priorities_do_not() {
         let switches =
             |strategy| schedule(strategy).windows(2).filter(|pair| pair[0] != pair[1]).count();
 
-        // A turn has 2 calls on average, and the next thread is another one in 2 of 3 cases: 6,667.
-        assert!((6_000..7_400).contains(&switches(Strategy::Turns(3))));
+        // A slice has 2 calls on average, and the next thread is another one in 2 of 3 cases:
+        // 6,667.
+        assert!((6_000..7_400).contains(&switches(Strategy::Slices(3))));
         // One change point in 200 calls: 100.
         assert!((60..140).contains(&switches(Strategy::Priorities)));
     }
@@ -230,7 +231,7 @@ mod tests {
     #[test]
     fn only_a_thread_that_repeats_its_calls_backs_off() {
         let backoffs = |argument: fn(u64) -> u64| {
-            let mut scheduler = scheduler(Strategy::Turns(3));
+            let mut scheduler = scheduler(Strategy::Slices(3));
             let mut polling = Polling::default();
             (0..100)
                 .map(|index| Request { number: 7, arguments: [argument(index); 6] })

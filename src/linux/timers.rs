@@ -1,6 +1,4 @@
 //! Timers in virtual time: those that wake a queue, and those that send a process a signal.
-//!
-//! A *step* of the wall clock is a jump, as when somebody sets that clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,8 +17,8 @@ pub(crate) struct Alarm {
     pub clock: ClockKind,
     /// The reading of the clock, if there is one to wait for.
     pub at: Option<Duration>,
-    /// If a step of the wall clock wakes the queue too: the number of steps so far.
-    pub steps_seen: Option<u64>,
+    /// If a clock step wakes the queue too: the number of clock steps so far.
+    pub clock_steps_seen: Option<u64>,
 }
 
 /// Queues that are woken at a time.
@@ -40,12 +38,12 @@ impl Alarms {
             // Each of the two conditions fires once: `take_if` clears it.
             let is_due = alarm.at.take_if(|at| *at <= clock.read(alarm.clock)).is_some();
             let was_clock_set =
-                alarm.steps_seen.take_if(|seen| *seen != clock.steps.wake_ups()).is_some();
+                alarm.clock_steps_seen.take_if(|seen| *seen != clock.steps.wake_ups()).is_some();
             if is_due || was_clock_set {
                 queue.wake();
             }
 
-            let is_armed = alarm.at.is_some() || alarm.steps_seen.is_some();
+            let is_armed = alarm.at.is_some() || alarm.clock_steps_seen.is_some();
             is_armed && !queue.is_abandoned()
         });
     }
@@ -86,7 +84,7 @@ pub(crate) struct SignalTimer {
 pub(crate) type ProcessTimers = BTreeMap<TimerId, SignalTimer>;
 
 impl SignalTimer {
-    /// The clock on which it counts. As in Linux, a step of the wall clock does not affect a timer
+    /// The clock on which it counts. As in Linux, a clock step does not affect a timer
     /// that was set to a duration.
     fn counts_on(&self) -> Option<ClockKind> {
         self.clock.map(|clock| if self.is_absolute { clock } else { ClockKind::Monotonic })

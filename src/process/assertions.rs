@@ -45,7 +45,7 @@ pub enum SdkLine {
 pub struct SdkReader(LineBuffer);
 
 impl SdkReader {
-    /// Takes the bytes that the SDK has written in one step of the program, and decodes the lines
+    /// Takes the bytes that the SDK has written in one turn of the program, and decodes the lines
     /// that they complete. `is_last` says that the program has ended.
     pub fn read(&mut self, bytes: &[u8], is_last: bool) -> Vec<SdkLine> {
         self.0.add(bytes, is_last).into_iter().map(decode).collect()

@@ -1,8 +1,8 @@
 //! A running program with its kernel: the part that nodes, servers and clients have in common.
 //!
-//! The program runs in *steps*. Each call of `Kernel::step` runs it a little further, and returns
-//! what it has written and sent meanwhile. Its *last words* are the recent errors that may explain
-//! its end.
+//! The program runs in turns. Each call of `Kernel::take_turn` runs it a little further, and
+//! returns what it has written and sent meanwhile. Its *last words* are the recent errors that may
+//! explain its end.
 
 mod interventions;
 
@@ -20,7 +20,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::text::Text;
 use elara_base::system::THREAD_STARVED;
 use elara_linux::{
-    Kernel, KernelStep, Launch, OutputStream, Packet, PageCache, ProgramEnd, StartError,
+    Kernel, KernelTurn, Launch, OutputStream, Packet, PageCache, ProgramEnd, StartError,
     TimeAccount,
 };
 use elara_tcp::orphan::OrphanedConnection;
@@ -36,7 +36,7 @@ use crate::test_output::TestOutput;
 /// The context of every handler that runs a program.
 pub(crate) type GuestContext<'a> = PartContext<'a, ProgramMessage, Timer>;
 
-/// The shortest delay of a timer. Time must pass between two steps, also if a deadline is due
+/// The shortest delay of a timer. Time must pass between two turns, also if a deadline is due
 /// already.
 const DELAY_MIN: Duration = Duration::from_micros(1);
 
@@ -63,13 +63,13 @@ pub(crate) struct Guest {
     crash_backtraces: Vec<ThreadBacktrace>,
 }
 
-/// The result of a step.
+/// The result of a turn.
 pub(crate) struct Activity {
     /// The lines that it has completed on standard output.
     pub lines: Vec<String>,
     /// The lines that it has completed on standard error, and its events in the Antithesis SDK.
     pub log: Vec<String>,
-    /// See [`KernelStep::line_order`].
+    /// See [`KernelTurn::line_order`].
     pub line_order: Vec<OutputStream>,
     /// Whether it has reported to the Antithesis SDK that its set-up is complete.
     pub is_set_up: bool,
@@ -89,7 +89,7 @@ impl Activity {
 }
 
 impl Guest {
-    /// Loads a program. It runs at the first step.
+    /// Loads a program. It runs at the first turn.
     pub fn start(mut launch: Launch, ctx: &mut GuestContext<'_>) -> Result<Self, StartError> {
         if ctx.version() != INITIAL_VERSION {
             launch.environment.push(format!("ELARA_VERSION={}", ctx.version()));
@@ -125,7 +125,7 @@ impl Guest {
         }
     }
 
-    /// Asks the program to stop, with `SIGTERM`. A step must follow.
+    /// Asks the program to stop, with `SIGTERM`. A turn must follow.
     pub fn request_stop(&mut self) {
         self.is_stopping = true;
         if let Some(kernel) = &mut self.kernel {
@@ -134,7 +134,7 @@ impl Guest {
     }
 
     /// Begins or ends the fault with the number `fault` in this kernel, and reports the result if
-    /// it is known at once. `launch` is called if the fault runs a command. A step must follow.
+    /// it is known at once. `launch` is called if the fault runs a command. A turn must follow.
     pub fn intervene(
         &mut self,
         fault: u32,
@@ -161,11 +161,11 @@ impl Guest {
         }
     }
 
-    /// Runs the program, sends its packets, and sets the timer for its next step. `None` if it has
+    /// Runs the program, sends its packets, and sets the timer for its next turn. `None` if it has
     /// ended before. If it ends now, [`finish`](Self::finish) or [`kill`](Self::kill) must follow.
     /// The caller logs its lines.
-    pub fn step(&mut self, ctx: &mut GuestContext<'_>) -> Option<Activity> {
-        let KernelStep {
+    pub fn take_turn(&mut self, ctx: &mut GuestContext<'_>) -> Option<Activity> {
+        let KernelTurn {
             output,
             errors,
             line_order,
@@ -174,7 +174,7 @@ impl Guest {
             next_after,
             end,
             refused,
-        } = self.kernel.as_mut()?.step(ctx.machine());
+        } = self.kernel.as_mut()?.take_turn(ctx.machine());
 
         for (to, packet) in packets {
             ctx.send(to, ProgramMessage::Packet(packet));
@@ -185,7 +185,7 @@ impl Guest {
             }
             self.interventions.report_stalls(kernel, ctx);
         }
-        self.interventions.after_step(ctx);
+        self.interventions.after_turn(ctx);
 
         let mut log = self.error_lines.add(&errors, end.is_some());
         let assertions = self.sdk.read(&assertions, end.is_some());
@@ -225,20 +225,20 @@ impl Guest {
         })
     }
 
-    /// Like [`step`](Self::step), for a command whose last line of output counts even without a
-    /// line break. All its lines are logged.
-    pub fn step_command(&mut self, ctx: &mut GuestContext<'_>) -> Option<Activity> {
-        self.step_client(ctx, |_| false)
+    /// Like [`take_turn`](Self::take_turn), for a command whose last line of output counts even
+    /// without a line break. All its lines are logged.
+    pub fn command_turn(&mut self, ctx: &mut GuestContext<'_>) -> Option<Activity> {
+        self.client_turn(ctx, |_| false)
     }
 
-    /// Like [`step_command`](Self::step_command), but the lines of standard output that `take`
+    /// Like [`command_turn`](Self::command_turn), but the lines of standard output that `take`
     /// accepts are not logged.
-    pub fn step_client(
+    pub fn client_turn(
         &mut self,
         ctx: &mut GuestContext<'_>,
         mut take: impl FnMut(&str) -> bool,
     ) -> Option<Activity> {
-        let mut activity = self.step(ctx)?;
+        let mut activity = self.take_turn(ctx)?;
         if activity.end.is_some() {
             activity.lines.extend(self.output_lines.finish());
         }

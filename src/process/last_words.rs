@@ -1,7 +1,7 @@
 //! The likely reason why a program has ended: the error that it printed, and the thing that elara
 //! refused it.
 //!
-//! Both may lie some steps before the end, since a step ends whenever the program's clock is a
+//! Both may lie some turns before the end, since a turn ends whenever the program's clock is a
 //! millisecond ahead.
 
 use std::time::Duration;
@@ -28,7 +28,7 @@ pub struct RecentErrors {
 }
 
 impl RecentErrors {
-    /// Adds a step that ends `now`: its standard error, and the request that the kernel has refused
+    /// Adds a turn that ends `now`: its standard error, and the request that the kernel has refused
     /// in it, if any. Forgets those that are older than `AGE_MAX`.
     pub fn add(&mut self, now: LocalTime, errors: &str, refused: Option<String>) {
         for words in [&mut self.errors, &mut self.refused] {
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_and_refusals_of_earlier_steps_count_until_they_expire() {
+    fn errors_and_refusals_of_earlier_turns_count_until_they_expire() {
         let at = |millis| LocalTime::default() + Duration::from_millis(millis);
         let mut words = RecentErrors::default();
         words.add(at(1), "", Some("a thread".into()));

@@ -42,7 +42,7 @@ mod test_output;
 pub mod topology;
 
 pub use elara_linux::{
-    Kernel, KernelStep, Launch, StartError, address_of, catch_host_error, check_machine,
+    Kernel, KernelTurn, Launch, StartError, address_of, catch_host_error, check_machine,
     has_host_error, inputs, measure_usage, system_calls_page, uncontrolled_sources,
     with_computation_limit,
 };

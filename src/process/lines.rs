@@ -1,4 +1,4 @@
-//! Splits a stream into lines. A step of a program may end in the middle of a line, or of a
+//! Splits a stream into lines. A turn of a program may end in the middle of a line, or of a
 //! character.
 
 use crate::protocol::LINE_BYTES_MAX;
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_may_be_written_in_several_steps() {
+    fn a_line_may_be_written_in_several_turns() {
         let mut buffer = LineBuffer::default();
         let steps = "one\r\n\u{20ac} two\nrest".as_bytes().chunks(3);
         let lines: Vec<String> = steps.flat_map(|bytes| buffer.add(bytes, false)).collect();

@@ -212,7 +212,7 @@ impl node::Message for ProgramMessage {
 /// A timer of a program's node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Timer {
-    /// The next step of the kernel.
+    /// The next turn of the kernel.
     Wake,
     /// The arrival of a message at a service, or of its response.
     Arrival(u64),
@@ -238,15 +238,15 @@ impl Program {
     }
 
     /// Delivers a line, if there is one, runs the program, and handles its output.
-    fn step(&mut self, line: Option<&str>, ctx: &mut Context<'_, Self>) {
+    fn take_turn(&mut self, line: Option<&str>, ctx: &mut Context<'_, Self>) {
         if let Some(line) = line {
             self.guest.write_line(line);
         }
-        let Some(step) = self.guest.step(ctx) else { return };
+        let Some(turn) = self.guest.take_turn(ctx) else { return };
 
         // After the first breach of the protocol, further lines of standard output are ignored.
         let mut handled = Ok(());
-        for (stream, line) in step.in_order() {
+        for (stream, line) in turn.in_order() {
             match stream {
                 OutputStream::Errors => ctx.log(line),
                 // `elara-sdk` and `elara-tokio` write an empty line before each of their own.
@@ -260,7 +260,7 @@ impl Program {
         if let Err(breach) = handled {
             return self.reject(&breach, ctx);
         }
-        if let Some(end) = step.end {
+        if let Some(end) = turn.end {
             self.on_end(&end, ctx);
         }
     }
@@ -362,14 +362,14 @@ impl Node for Program {
             ProgramMessage::Line(message) => self.deliver(&message, ctx),
             ProgramMessage::Packet(packet) => {
                 self.guest.receive(from, packet, ctx);
-                self.step(None, ctx);
+                self.take_turn(None, ctx);
             }
         }
     }
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut Context<'_, Self>) {
         match timer {
-            Timer::Wake => self.step(None, ctx),
+            Timer::Wake => self.take_turn(None, ctx),
             Timer::Arrival(number) => self.on_arrival(number, ctx),
             Timer::Setup(waited) => self.continue_setup(waited, ctx),
         }
@@ -377,11 +377,11 @@ impl Node for Program {
 
     fn on_disk(&mut self, ticket: DiskTicket, result: DiskResult, ctx: &mut Context<'_, Self>) {
         self.guest.on_synced(ticket, result);
-        self.step(None, ctx);
+        self.take_turn(None, ctx);
     }
 
     fn on_clock_step(&mut self, ctx: &mut Context<'_, Self>) {
-        self.step(None, ctx);
+        self.take_turn(None, ctx);
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
@@ -394,7 +394,7 @@ impl Node for Program {
 
     fn on_stop(&mut self, ctx: &mut Context<'_, Self>) {
         self.guest.request_stop();
-        self.step(None, ctx);
+        self.take_turn(None, ctx);
     }
 
     fn waits_for(&self) -> String {
@@ -416,7 +416,7 @@ impl KernelHooks<Self> for Program {
         ctx: &mut Context<'_, Self>,
     ) {
         self.guest.intervene(fault, order, |_, _| unreachable!("only servers get commands"), ctx);
-        self.step(None, ctx);
+        self.take_turn(None, ctx);
     }
 
     fn kill(&mut self) {

@@ -173,7 +173,7 @@ struct ServerClusterState {
 /// since such a restart is half-open.
 #[derive(Default)]
 struct PeerRestarts {
-    /// The time of its latest step.
+    /// The time of its latest turn.
     now: LocalTime,
     /// For each other server, the value of `now` at its latest start.
     by_peer: SortedMap<NodeId, LocalTime>,
@@ -262,11 +262,11 @@ impl ProgramNode {
         }
     }
 
-    fn step(&mut self, ctx: &mut GuestContext<'_>) {
+    fn take_turn(&mut self, ctx: &mut GuestContext<'_>) {
         match self {
-            Self::Server(server) => server.step(ctx),
-            Self::Client(client) => client.step(ctx),
-            Self::Check(check) => check.step(ctx),
+            Self::Server(server) => server.take_turn(ctx),
+            Self::Client(client) => client.take_turn(ctx),
+            Self::Check(check) => check.take_turn(ctx),
         }
     }
 }
@@ -288,7 +288,7 @@ impl Node for ProgramNode {
             unreachable!("servers send only packets")
         };
         self.guest().receive(from, packet, ctx);
-        self.step(ctx);
+        self.take_turn(ctx);
     }
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut GuestContext<'_>) {
@@ -297,17 +297,17 @@ impl Node for ProgramNode {
             (Timer::Setup(_), Self::Client(client)) => client.continue_setup(ctx),
             (Timer::Setup(_), Self::Check(check)) => check.attempt(ctx),
             (Timer::Setup(_), Self::Server(server)) => server.start(ctx),
-            (_, member) => member.step(ctx),
+            (_, member) => member.take_turn(ctx),
         }
     }
 
     fn on_disk(&mut self, ticket: DiskTicket, result: DiskResult, ctx: &mut GuestContext<'_>) {
         self.guest().on_synced(ticket, result);
-        self.step(ctx);
+        self.take_turn(ctx);
     }
 
     fn on_clock_step(&mut self, ctx: &mut GuestContext<'_>) {
-        self.step(ctx);
+        self.take_turn(ctx);
     }
 
     fn on_stop(&mut self, ctx: &mut GuestContext<'_>) {

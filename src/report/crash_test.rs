@@ -71,12 +71,14 @@ pub fn render(report: &CrashReport, advice: &CrashAdvice, style: Style) -> Strin
     page.text
 }
 
-/// The steps of a run, each with the number by which options name it.
+/// The operations of a run, each with the number by which options name it.
 #[must_use]
-pub fn render_steps(steps: &[String]) -> String {
-    let width = steps.len().to_string().len();
-    let line = |(index, step): (usize, &String)| format!("{:>width$} {}\n", index + 1, safe(step));
-    steps.iter().enumerate().map(line).collect()
+pub fn render_operations(operations: &[String]) -> String {
+    let width = operations.len().to_string().len();
+    let line = |(index, operation): (usize, &String)| {
+        format!("{:>width$} {}\n", index + 1, safe(operation))
+    };
+    operations.iter().enumerate().map(line).collect()
 }
 
 /// The verdict and the coverage, in one line.

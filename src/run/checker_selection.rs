@@ -17,7 +17,7 @@ use elara_scenario::checkers;
 use elara_scenario::expectations::{Checks, Expectation};
 use elara_scenario::workload::assumes_a_model;
 use elara_scenario::{Annotations, Scenario, name_hint};
-use elara_simulation::client::step::{SCHEDULED_TIME_MAX, Steps};
+use elara_simulation::steps::plan::{SCHEDULED_TIME_MAX, Steps};
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{ConcreteFault, FaultRole, MachineFault, Target};

@@ -24,8 +24,8 @@ use elara_base::system::{OptionKind, OptionSchema, OptionValue};
 use elara_base::trace::FaultKind;
 use elara_scenario::expectations::Checks;
 use elara_scenario::{Scenario, duration_text};
-use elara_simulation::client::step::Steps;
-use elara_simulation::client::strategy::StepStrategy;
+use elara_simulation::steps::plan::Steps;
+use elara_simulation::steps::strategy::StepStrategy;
 use elara_simulation::world::nemesis::swarm::{
     AllowedFaults, DEFAULT_KINDS, Swarm, SwarmObstacle, SwarmOptions, SwarmScope, obstacle,
     stream_of,

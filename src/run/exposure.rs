@@ -9,8 +9,8 @@ use elara_base::system::{OptionKind, OptionValue};
 use elara_base::trace::FaultKind;
 use elara_base::words::{count_of, join_list, with_thousands_separators};
 use elara_scenario::Scenario;
-use elara_simulation::client::step::Step;
 use elara_simulation::outcome::{FaultOrigin, Outcome};
+use elara_simulation::steps::plan::Step;
 use elara_simulation::world::fault::ConcreteFault;
 use serde::{Deserialize, Serialize};
 

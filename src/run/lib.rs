@@ -30,7 +30,6 @@ pub mod shard;
 pub mod state;
 mod stop;
 pub mod systems;
-pub mod this_test;
 pub mod variations;
 mod verdict;
 pub mod warnings;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
 use elara_simulation::client::script::ScriptedOperation;
-use elara_simulation::client::step::{Firings, MessageGroup, MessageName, Step};
+use elara_simulation::steps::plan::{Firings, MessageClass, MessageName, Step};
 use serde_json::json;
 
 use crate::codec::{Codec, DURATION, FLAG, INTERNED_TEXT, number32};
@@ -66,7 +66,7 @@ const FIRINGS: Codec<Firings> = Codec::new(
     },
 );
 
-const BLANK_GROUP: MessageGroup = MessageGroup { from: NodeId(0), to: NodeId(0), kind: "" };
+const BLANK_GROUP: MessageClass = MessageClass { from: NodeId(0), to: NodeId(0), kind: "" };
 
 /// The value of `lose` in a step that loses all messages.
 const ALL_MESSAGES: Codec<()> = Codec::new(
@@ -204,7 +204,7 @@ fn step_keys(step: &mut Step, keys: &mut Keys<'_>) {
             keys.key("lose", "`all`: every message in flight is lost")
                 .required(&mut (), ALL_MESSAGES);
         }
-        Step::Lose(Some(MessageGroup { from, to, kind })) => {
+        Step::Lose(Some(MessageClass { from, to, kind })) => {
             keys.key("lose", "the kind of the messages in flight that are lost")
                 .required(kind, INTERNED_TEXT);
             keys.key("from", "their sender").required(from, NODE);

@@ -19,9 +19,7 @@ pub(crate) mod pace;
 pub(crate) mod recovery;
 mod schedule;
 pub mod script;
-pub mod step;
 mod stepped;
-pub mod strategy;
 pub mod workload;
 
 use std::collections::VecDeque;

@@ -63,7 +63,7 @@ mod panics;
 mod recovery;
 mod servers;
 mod states;
-mod steps;
+pub mod steps;
 pub mod world;
 
 use elara_base::node::disk::DiskTicket;

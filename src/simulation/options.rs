@@ -13,8 +13,8 @@ use elara_base::system::deployment::{Deployment, ServerKind};
 use elara_base::system::{HostProfile, SessionSupport};
 use elara_checkers::invariant::StateFormat;
 
-use crate::client::step::Steps;
 use crate::client::workload::{Repair, WorkloadOptions};
+use crate::steps::plan::Steps;
 use crate::world::assumptions::Assumptions;
 use crate::world::cluster::{KindTolerance, Topology};
 use crate::world::fault::{EventFilter, ScheduledFault, Trigger};

@@ -17,7 +17,7 @@ pub use elara_checkers::metrics::leadership::LeaderSpan;
 use elara_checkers::{Figure, Property, Verdict, Violation};
 use serde::{Deserialize, Serialize};
 
-use crate::client::step::PlayedStep;
+use crate::steps::plan::PlayedStep;
 use crate::world::assumptions::{PastFault, SilentLoss};
 use crate::world::disk::{DiskStatistics, PowerLoss};
 use crate::world::fault::{ConcreteFault, ScheduledFault};

@@ -24,15 +24,17 @@
 
 mod impossible;
 mod messages;
+pub mod plan;
 mod scheduler;
 mod stepper;
+pub mod strategy;
 mod timers;
 mod work;
 
 use std::ops::ControlFlow;
 
 use crate::Simulation;
-use crate::client::step::{Step, Steps};
+use crate::steps::plan::{Step, Steps};
 use crate::steps::stepper::{EventHook, Stepper};
 
 impl Simulation {

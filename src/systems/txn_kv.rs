@@ -264,7 +264,7 @@ impl TxnKv {
     /// Starts to coordinate a client's request, or refuses it.
     fn begin(&mut self, request: Request, ctx: &mut Ctx<'_>) -> DiskResult {
         // The first phase, and the reads and changes for each group that owns some of the keys.
-        let (phase, steps) = match self.plan(&request.operation, ctx) {
+        let (phase, accesses) = match self.plan(&request.operation, ctx) {
             Ok(plan) => plan,
             Err(reply) => {
                 ctx.reply(request.token, reply);
@@ -283,25 +283,25 @@ impl TxnKv {
         let began = clock.now(ctx.machine())?;
         if phase == Phase::Read {
             ctx.note(|| Note::from(format!("reads the state of {began}")).kind(NoteKind::Routine));
-            ctx.note_if(|| self.note_on_scattered_read(&steps));
+            ctx.note_if(|| self.note_on_scattered_read(&accesses));
         }
 
         let id = TransactionId { began, number: ctx.random().word() };
-        if steps.len() > 1 {
+        if accesses.len() > 1 {
             ctx.cover("txn.several-groups");
         }
         if phase == Phase::Execute {
-            ctx.note(|| match steps.len() {
+            ctx.note(|| match accesses.len() {
                 1 => "has a transaction executed at once, without a commit wait".into(),
                 groups => format!("lets {groups} groups each execute its part, without a vote"),
             });
         }
         if phase == Phase::Prepare {
-            let participants = steps.len() as u32;
+            let participants = accesses.len() as u32;
             ctx.claim(Agreement::Began { transaction: id.number, participants });
         }
 
-        self.transactions.insert(id, Transaction::new(Some(request), steps, phase, deadline));
+        self.transactions.insert(id, Transaction::new(Some(request), accesses, phase, deadline));
         self.send_requests(id, ctx);
         Ok(())
     }

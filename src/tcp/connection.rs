@@ -17,8 +17,8 @@
 //! return only a part of it. A segment for each packet would make large transfers expensive. So
 //! only the first segment of a flight is that small, and the later ones double.
 //!
-//! A *request* is a SYN. A *probe* is a segment that the peer must acknowledge at once. A *step* is
-//! one event handler of the node. An *orphan* is a connection whose program has closed its socket.
+//! A *request* is a SYN. A *probe* is a segment that the peer must acknowledge at once. An *orphan*
+//! is a connection whose program has closed its socket.
 //!
 //! Source: RFC 9293, without congestion control, selective acknowledgements, urgent data and
 //! simultaneous opening.
@@ -214,7 +214,7 @@ impl Connection {
     }
 
     /// Ends the connection at once. Returns the last segments: what the program has written in this
-    /// step, and a reset.
+    /// turn, and a reset.
     pub fn abort(&mut self, now: LocalTime) -> Vec<TcpSegment> {
         let mut last = Vec::new();
         if matches!(self.phase, Phase::HalfOpen | Phase::Open) {

@@ -4,7 +4,7 @@
 //! acknowledged them. Servers, clients and async services all hand their connections to their
 //! machine in this form.
 //!
-//! A process may end in the middle of a step, after it has written bytes whose first segment was
+//! A process may end in the middle of a turn, after it has written bytes whose first segment was
 //! not sent yet. They may depend on disk operations that the crash has undone. So those writes are
 //! undone too, as if the process had ended before them.
 

@@ -91,7 +91,7 @@ pub fn service<S: 'static>(
             skips_destructors: false,
         },
         fixtures: Vec::new(),
-        step_time_max: sandbox::STEP_TIME_MAX,
+        turn_time_max: sandbox::TURN_TIME_MAX,
         functions: &[],
         other_mains: Vec::new(),
         log_level: LevelFilter::INFO,
@@ -111,9 +111,9 @@ pub struct Cluster<S = (), V = S> {
     pub(crate) definition: Definition,
     pub(crate) service: HostCode,
     fixtures: Vec<PathBuf>,
-    /// The real time after which a node that stays in one step is stuck. Our own tests shorten it.
+    /// The real time after which a node that stays in one turn is stuck. Our own tests shorten it.
     #[doc(hidden)]
-    pub step_time_max: Duration,
+    pub turn_time_max: Duration,
     pub(crate) closures: Vec<Closure>,
     /// The functions that clients choose from, such as `read`.
     functions: &'static [&'static str],
@@ -240,7 +240,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
             definition: self.definition,
             service: HostCode { view: Some(View::new(view)), ..self.service },
             fixtures: self.fixtures,
-            step_time_max: self.step_time_max,
+            turn_time_max: self.turn_time_max,
             closures: self.closures,
             functions: self.functions,
             other_mains: self.other_mains,
@@ -424,7 +424,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         sandbox::is_available();
         let log = self.log.get_or_init(|| NodeLog::simulated(self.log_level));
         let run = || dispatcher::with_default(log, run);
-        sandbox::enclose(seed, &self.fixtures, self.step_time_max, run);
+        sandbox::enclose(seed, &self.fixtures, self.turn_time_max, run);
     }
 }
 

@@ -1,13 +1,11 @@
 //! The work that tokio gives to its pool of threads: file operations, and `spawn_blocking`.
 //!
-//! A pool promises no order. So the jobs of one step run in a random order, and now and then one of
+//! A pool promises no order. So the jobs of one turn run in a random order, and now and then one of
 //! them is late, as if its thread had not been scheduled. Only the jobs of one [`Sequence`] keep
 //! their order. With `cpu.fifo-tasks`, all do.
 //!
 //! A job is late only for as long as others overtake it. So a service that awaits one job after the
 //! other takes the same time with every seed.
-//!
-//! A *step* is the node's handling of one input: its tasks run until all wait, and then its jobs.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::mpsc;
@@ -24,9 +22,9 @@ use crate::process::JobError;
 const RESULT_DELAY_MIN: Duration = Duration::from_micros(5);
 const RESULT_DELAY_MAX: Duration = Duration::from_micros(50);
 
-/// One job in this many is late, by up to `LATE_STEPS_MAX` steps.
+/// One job in this many is late, by up to `LATE_TURNS_MAX` turns.
 const LATE_ONE_IN: u64 = 8;
-const LATE_STEPS_MAX: u64 = 16;
+const LATE_TURNS_MAX: u64 = 16;
 
 /// Identifies jobs that run in the order in which they were submitted: those of one `File`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,8 +42,8 @@ pub(crate) struct Job {
 
 struct WaitingJob {
     job: Job,
-    /// The steps in which other jobs may still overtake it.
-    late_steps: u64,
+    /// The turns in which other jobs may still overtake it.
+    late_turns: u64,
 }
 
 /// The node's end of the jobs of its process.
@@ -61,7 +59,7 @@ impl JobQueue {
         Self { submitted, is_fifo, waiting: VecDeque::new(), fsyncs: Fsyncs::new() }
     }
 
-    /// Runs the jobs of one step. If one completes, returns the time at which its task resumes.
+    /// Runs the jobs of one turn. If one completes, returns the time at which its task resumes.
     pub fn run(&mut self, machine: &mut Machine<'_>) -> Option<LocalTime> {
         let submitted = self.take_submitted(machine);
         self.waiting.extend(submitted);
@@ -70,13 +68,13 @@ impl JobQueue {
         // A job is late only while others overtake it. If none did, run the late ones too.
         while !has_completed && !self.waiting.is_empty() {
             for waiting in &mut self.waiting {
-                waiting.late_steps = 0;
+                waiting.late_turns = 0;
             }
             has_completed = self.run_ready(machine);
         }
 
         for waiting in &mut self.waiting {
-            waiting.late_steps = waiting.late_steps.saturating_sub(1);
+            waiting.late_turns = waiting.late_turns.saturating_sub(1);
         }
         has_completed
             .then(|| machine.now() + machine.random().duration(RESULT_DELAY_MIN, RESULT_DELAY_MAX))
@@ -111,11 +109,11 @@ impl JobQueue {
     fn take_submitted(&self, machine: &mut Machine<'_>) -> Vec<WaitingJob> {
         let mut jobs = Vec::new();
         for job in self.submitted.try_iter() {
-            let mut late_steps = 0;
+            let mut late_turns = 0;
             if !self.is_fifo && machine.random().one_in(LATE_ONE_IN) {
-                late_steps = 1 + machine.random().below(LATE_STEPS_MAX);
+                late_turns = 1 + machine.random().below(LATE_TURNS_MAX);
             }
-            jobs.push(WaitingJob { job, late_steps });
+            jobs.push(WaitingJob { job, late_turns });
         }
         jobs
     }
@@ -129,9 +127,9 @@ impl JobQueue {
 
         let mut sequences = BTreeSet::new();
         let mut ready = Vec::new();
-        for (index, WaitingJob { job, late_steps }) in self.waiting.iter().enumerate() {
+        for (index, WaitingJob { job, late_turns }) in self.waiting.iter().enumerate() {
             let is_first = job.sequence.is_none_or(|sequence| sequences.insert(sequence));
-            if is_first && *late_steps == 0 {
+            if is_first && *late_turns == 0 {
                 ready.push(index);
             }
         }

@@ -1,8 +1,7 @@
 //! The sockets of a simulated node. They use the same TCP implementation as elara's kernel.
 //!
-//! Packets within the node arrive at once. Those for other nodes are made at the end of the step,
-//! so that the writes of a step and the acknowledgement share one segment. A *step* is the node's
-//! handling of one input, such as a packet or a timer.
+//! Packets within the node arrive at once. Those for other nodes are made at the end of the turn,
+//! so that the writes of a turn and the acknowledgement share one segment.
 
 pub(crate) mod connections;
 mod ports;
@@ -35,7 +34,7 @@ pub(crate) struct Network {
     udp_sockets: Ports<UdpReceiver>,
     /// The packets that the node has sent to itself, until `deliver_local` takes them.
     loopback: VecDeque<IpPayload>,
-    /// The packets for other nodes, until the step ends.
+    /// The packets for other nodes, until the turn ends.
     output: Vec<(NodeId, Packet)>,
 }
 

@@ -1,6 +1,6 @@
 //! Async code as an ordinary [`Node`].
 //!
-//! Each input of the node is one step:
+//! Each input of the node is one turn:
 //!
 //! ```text
 //!   packet, timer,      tokio runs until      send the      run the jobs      set the
@@ -10,7 +10,7 @@
 //! Packets leave before the disk is touched. So a service that answers before its write is complete
 //! can crash between the two, as it can on a real machine.
 //!
-//! The node also plays the part of the kernel. While the process is paused, a step runs no task,
+//! The node also plays the part of the kernel. While the process is paused, a turn runs no task,
 //! but TCP still accepts connections and acknowledges data.
 
 use std::any::Any;
@@ -37,11 +37,11 @@ use crate::host::{Execute, HostContext, Main, StateSlot};
 use crate::jobs::JobQueue;
 use crate::network::Network;
 use crate::process::Process;
-use crate::runtime::SteppedRuntime;
+use crate::runtime::NodeRuntime;
 use crate::view::View;
 use crate::{log, panics, sandbox, script};
 
-/// Time must pass between two steps, even if a deadline is already due.
+/// Time must pass between two turns, even if a deadline is already due.
 const TIMER_DELAY_MIN: Duration = Duration::from_micros(1);
 
 /// The functions of the test that run on one host.
@@ -58,14 +58,14 @@ pub(crate) struct AsyncNode {
     code: HostCode,
     process: Arc<Process>,
     jobs: JobQueue,
-    /// It is built in the first step, because it reads the clock.
-    runtime: Option<SteppedRuntime>,
+    /// It is built in the first turn, because it reads the clock.
+    runtime: Option<NodeRuntime>,
     state: StateSlot,
-    /// The view of that state after the last step, if the test has one.
+    /// The view of that state after the last turn, if the test has one.
     view: Option<Box<dyn Any>>,
     /// The reason of the last reply, if that was an error.
     last_error: Rc<Cell<Option<&'static str>>>,
-    /// The clocks in the last step.
+    /// The clocks in the last turn.
     clocks: (LocalTime, WallTime),
     /// The faults that pause the process now.
     pauses: Vec<u32>,
@@ -120,7 +120,7 @@ impl AsyncNode {
         let state = Rc::clone(&self.state);
         let last_error = Rc::clone(&self.last_error);
 
-        self.step(ctx, |process| {
+        self.take_turn(ctx, |process| {
             for Request { operation, token, .. } in requests {
                 let execute = execute.as_ref().expect("other hosts refuse requests at once");
                 let reply = execute(process.host.clone(), Rc::clone(&state), operation);
@@ -139,7 +139,7 @@ impl AsyncNode {
 
     /// Applies `input` while the process is paused. No task runs, but TCP goes on, as a real
     /// kernel's does. `input` must not spawn tasks.
-    fn step_network(&self, ctx: &mut Context<'_, Self>, input: impl FnOnce(&Process)) {
+    fn network_turn(&self, ctx: &mut Context<'_, Self>, input: impl FnOnce(&Process)) {
         self.process.network().advance(ctx.now());
         input(&self.process);
 
@@ -152,9 +152,9 @@ impl AsyncNode {
 
     /// Applies `input`, runs the tasks until all of them wait, and passes on their output. The node
     /// fails if its code tries to escape from the simulation, for example by opening a real socket.
-    fn step(&mut self, ctx: &mut Context<'_, Self>, input: impl FnOnce(&Process)) {
+    fn take_turn(&mut self, ctx: &mut Context<'_, Self>, input: impl FnOnce(&Process)) {
         if self.is_paused() {
-            return self.step_network(ctx, input);
+            return self.network_turn(ctx, input);
         }
 
         panics::install_hook();
@@ -165,8 +165,8 @@ impl AsyncNode {
         let run_tasks = || {
             let seed = || Machine::current(|machine| machine.random().word());
             let is_fifo = process.host.config.has_fifo_tasks();
-            let runtime = runtime.get_or_insert_with(|| SteppedRuntime::new(seed(), is_fifo, now));
-            let next = runtime.step(now, || {
+            let runtime = runtime.get_or_insert_with(|| NodeRuntime::new(seed(), is_fifo, now));
+            let next = runtime.take_turn(now, || {
                 process.network().advance(now);
                 input(process);
             });
@@ -214,21 +214,21 @@ impl Node for AsyncNode {
         // Let test scripts read this node's state.
         script::show_state(ctx.id(), Some(&self.state));
         let main = (self.code.main)(self.process.host.clone(), Rc::clone(&self.state));
-        self.step(ctx, |_| drop(spawn_local(main)));
+        self.take_turn(ctx, |_| drop(spawn_local(main)));
     }
 
     fn on_message(&mut self, _: NodeId, packet: Packet, ctx: &mut Context<'_, Self>) {
-        self.step(ctx, |process| process.network().receive(packet));
+        self.take_turn(ctx, |process| process.network().receive(packet));
     }
 
-    /// A timer of tokio or of TCP may be due. A step without any input fires it.
+    /// A timer of tokio or of TCP may be due. A turn without any input fires it.
     fn on_timer(&mut self, Wake: Wake, ctx: &mut Context<'_, Self>) {
-        self.step(ctx, |_| ());
+        self.take_turn(ctx, |_| ());
     }
 
     fn on_disk(&mut self, ticket: DiskTicket, result: DiskResult, ctx: &mut Context<'_, Self>) {
         self.jobs.complete_fsync(ticket, result);
-        self.step(ctx, |_| ());
+        self.take_turn(ctx, |_| ());
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
@@ -276,9 +276,9 @@ impl KernelHooks<Self> for AsyncNode {
                 let count = network.reset_connections();
                 drop(network);
 
-                // The result comes first, because the step may end the process.
+                // The result comes first, because the turn may end the process.
                 ctx.machine().report_intervention(fault, InterventionResult::Reset(count));
-                self.step(ctx, |_| ());
+                self.take_turn(ctx, |_| ());
             }
             InterventionOrder::Begin(other, _) => {
                 unreachable!("a valid scenario of a service has no `{}`", other.kind())

@@ -31,7 +31,7 @@ const SIGNALS: &str = "use `elara_tokio::signal::ctrl_c` and `elara_tokio::net`,
     signals and sockets `Cluster::traced`";
 
 thread_local! {
-    /// The message of the first panic in this step.
+    /// The message of the first panic in this turn.
     static FIRST_PANIC: Cell<Option<String>> = const { Cell::new(None) };
 /// The message and the location of the latest panic, even of a process that has ended.
     static LATEST_PANIC: Cell<String> = const { Cell::new(String::new()) };
@@ -54,7 +54,7 @@ pub(crate) fn install_hook() {
     static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
     static INSTALLING: Mutex<()> = Mutex::new(());
 
-    /// If a service or another test replaces the hook, the next step installs it again.
+    /// If a service or another test replaces the hook, the next turn installs it again.
     struct Installed;
     impl Drop for Installed {
         fn drop(&mut self) {

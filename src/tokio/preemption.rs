@@ -1,11 +1,11 @@
 //! Varies the order of tasks, on tokio's own scheduler.
 //!
 //! A single thread runs ready tasks first in, first out, and each until it must wait. So it hides
-//! the races that several threads have. But tokio gives each turn of a task a *budget* of
+//! the races that several threads have. But tokio gives each poll of a task a *budget* of
 //! operations on locks, channels, timers and sockets. When that is used up, the next operation
 //! yields, and the task resumes after all others that are ready.
 //!
-//! We spend most of that budget before some turns. tokio could do the same to any busy task, so
+//! We spend most of that budget before some polls. tokio could do the same to any busy task, so
 //! each order is a legal one. Code without such an operation cannot be preempted.
 
 #![cfg_attr(not(tokio_unstable), allow(unused, reason = "tokio has no hooks then"))]
@@ -20,14 +20,14 @@ use tokio::task::coop;
 
 use crate::sandbox;
 
-/// The operations that tokio allows in one turn.
+/// The operations that tokio allows in one poll.
 const BUDGET: u64 = 128;
 
-/// A process preempts one turn in this many. A low rate delays one task while all others go on,
+/// A process preempts one poll in this many. A low rate delays one task while all others go on,
 /// and a high one interleaves them all.
 const RATES: [u64; 4] = [2, 4, 16, 64];
 
-/// A preempted turn gets fewer operations than 2 to this power, and mostly far fewer.
+/// A preempted poll gets fewer operations than 2 to this power, and mostly far fewer.
 const OPERATIONS_POWER_MAX: u64 = 4;
 
 thread_local! {
@@ -42,7 +42,7 @@ pub(crate) fn seed_runtime(builder: &mut Builder, seed: u64, is_fifo: bool) {
     builder.on_after_task_poll(|_| {
         // A task that has used up tokio's whole budget by itself may be in a busy loop.
         if !IS_PREEMPTED.take() && !coop::has_budget_remaining() {
-            sandbox::count_busy_turn();
+            sandbox::count_busy_poll();
         }
     });
     if is_fifo {

@@ -1,7 +1,7 @@
 //! The resources of a running node, which its sockets and files share.
 //!
 //! Tasks never touch the simulated world themselves. They leave packets and jobs here, and the node
-//! takes them after each step. So the destructors that run at a crash reach neither the network nor
+//! takes them after each turn. So the destructors that run at a crash reach neither the network nor
 //! the disk.
 
 use std::cell::RefCell;

@@ -1,10 +1,10 @@
-//! The tokio runtime of a node, driven in steps. A step runs its tasks until all of them wait.
+//! The tokio runtime of a node, driven in turns. A turn runs its tasks until all of them wait.
 //!
-//! In the [`sandbox`], tokio reads the node's clock as it would read a real one. A step ends when
-//! tokio tries to sleep, and the length of that sleep gives the time of the next step.
+//! In the [`sandbox`], tokio reads the node's clock as it would read a real one. A turn ends when
+//! tokio tries to sleep, and the length of that sleep gives the time of the next turn.
 //!
-//! Without the sandbox, tokio's clock is paused and each step advances it. The next deadline is
-//! then unknown, so there is a step at each tick of tokio's timers. They fire at the same virtual
+//! Without the sandbox, tokio's clock is paused and each turn advances it. The next deadline is
+//! then unknown, so there is a turn at each tick of tokio's timers. They fire at the same virtual
 //! times in both cases.
 
 use std::cell::Cell;
@@ -27,9 +27,9 @@ const SLEEP_MAX: Duration = Duration::from_secs(86_400);
 thread_local! {
     /// Whether tokio has run out of work, and is on its way to sleep.
     static IS_PARKING: Cell<bool> = const { Cell::new(false) };
-    /// Wakes the future that ends the step.
-    static STEP: Cell<Option<Waker>> = const { Cell::new(None) };
-    /// At the end of a step: the time for which tokio would sleep.
+    /// Wakes the future that ends the turn.
+    static TURN: Cell<Option<Waker>> = const { Cell::new(None) };
+    /// At the end of a turn: the time for which tokio would sleep.
     static IDLE_FOR: Cell<Option<Duration>> = const { Cell::new(None) };
 }
 
@@ -39,23 +39,23 @@ pub(crate) fn is_parking() -> bool {
     IS_PARKING.get()
 }
 
-/// Makes the running `SteppedRuntime::step` return to the simulation. `idle_for` is the time for
+/// Makes the running `NodeRuntime::take_turn` return to the simulation. `idle_for` is the time for
 /// which tokio has nothing to do.
-pub(crate) fn end_step(idle_for: Duration) {
-    if let Some(step) = STEP.take() {
+pub(crate) fn end_turn(idle_for: Duration) {
+    if let Some(turn) = TURN.take() {
         IDLE_FOR.set(Some(idle_for));
-        step.wake();
+        turn.wake();
     }
 }
 
-pub(crate) struct SteppedRuntime {
+pub(crate) struct NodeRuntime {
     runtime: LocalRuntime,
     started_at: LocalTime,
     /// The reading of tokio's clock, if it is paused.
     paused_at: Option<LocalTime>,
 }
 
-impl SteppedRuntime {
+impl NodeRuntime {
     /// Builds a single-threaded runtime that returns to the simulation whenever it would sleep.
     /// `seed` varies `select!` and, unless `is_fifo`, the order of tasks: see [`seed_runtime`].
     pub fn new(seed: u64, is_fifo: bool, now: LocalTime) -> Self {
@@ -66,7 +66,7 @@ impl SteppedRuntime {
         builder.enable_time().start_paused(is_paused);
         seed_runtime(&mut builder, seed, is_fifo);
         if is_paused {
-            builder.on_thread_park(|| end_step(TICK));
+            builder.on_thread_park(|| end_turn(TICK));
         } else {
             builder.on_thread_park(|| IS_PARKING.set(true));
             builder.on_thread_unpark(|| IS_PARKING.set(false));
@@ -87,8 +87,8 @@ impl SteppedRuntime {
 
     /// Calls `input`, which may wake or spawn tasks, and runs the tasks until all of them wait.
     /// Returns the time before which no timer of tokio fires.
-    pub fn step(&mut self, now: LocalTime, input: impl FnOnce()) -> LocalTime {
-        // If tokio's clock is paused, it must advance by the time since the last step.
+    pub fn take_turn(&mut self, now: LocalTime, input: impl FnOnce()) -> LocalTime {
+        // If tokio's clock is paused, it must advance by the time since the last turn.
         let elapsed = self.paused_at.as_mut().map(|at| now.since(std::mem::replace(at, now)));
 
         IDLE_FOR.set(None);
@@ -97,13 +97,13 @@ impl SteppedRuntime {
                 tokio::time::advance(elapsed).await;
             }
             input();
-            // This stays pending until tokio runs out of work, and `end_step` wakes it.
+            // This stays pending until tokio runs out of work, and `end_turn` wakes it.
             poll_fn(|context| {
                 if let Some(idle_for) = IDLE_FOR.take() {
-                    STEP.set(None);
+                    TURN.set(None);
                     return Poll::Ready(idle_for);
                 }
-                STEP.set(Some(context.waker().clone()));
+                TURN.set(Some(context.waker().clone()));
                 Poll::Pending
             })
             .await

@@ -7,8 +7,7 @@
 //!
 //! The overrides also make idle time free. tokio does not reveal its next deadline, but it sleeps
 //! until then, and the sleep ends up here: see [`on_timed_wait`].
-//!
-//! A *step* runs a node's tasks until all of them wait. An *escape* is a call by which a node tries
+//! An *escape* is a call by which a node tries
 //! to use the real machine. It fails the test.
 
 #![cfg_attr(
@@ -43,7 +42,7 @@ use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::{EPOCH, LocalTime, WallTime};
 
 use crate::runtime;
-pub(crate) use crate::sandbox::watchdog::STEP_TIME_MAX;
+pub(crate) use crate::sandbox::watchdog::TURN_TIME_MAX;
 use crate::sandbox::watchdog::Watchdog;
 
 /// The stack of a run. Futures are large in a debug build.
@@ -52,12 +51,12 @@ const STACK_BYTES: usize = 16 << 20;
 /// The monotonic clock at the start of a node. Some code subtracts a timeout from the present.
 const UPTIME: Duration = Duration::from_secs(86_400);
 
-/// A node that reads its clock this often in one step is spinning. tokio reads it at each yield.
+/// A node that reads its clock this often in one turn is spinning. tokio reads it at each yield.
 const CLOCK_READINGS_MAX: u32 = 1_000_000;
 
-/// A turn in which a task uses up its whole budget counts as this many readings. So one step can
+/// A poll in which a task uses up its whole budget counts as this many readings. So one turn can
 /// have about half a million operations on sockets and channels.
-const READINGS_PER_BUSY_TURN: u32 = 256;
+const READINGS_PER_BUSY_POLL: u32 = 256;
 
 /// The processors that a node sees, on every machine.
 const PROCESSORS: usize = 4;
@@ -103,17 +102,17 @@ struct Clocks {
     monotonic: Duration,
     /// Since 1970.
     wall: Duration,
-    /// How often the node has read a clock in this step.
+    /// How often the node has read a clock in this turn.
     readings: u32,
 }
 
 /// Calls `run` on a new thread, whose random bytes come from `seed`. It must be new, because
 /// `HashMap` and `rand` seed themselves once for each thread. Its nodes may read the real files in
-/// `fixtures`, and stay in one step for `step_time_max` of real time.
+/// `fixtures`, and stay in one turn for `turn_time_max` of real time.
 pub(crate) fn enclose(
     seed: u64,
     fixtures: &[PathBuf],
-    step_time_max: Duration,
+    turn_time_max: Duration,
     run: impl FnOnce() + Send,
 ) {
     let (watchdog, watched) = Watchdog::new();
@@ -126,7 +125,7 @@ pub(crate) fn enclose(
         });
         let thread = thread.expect("the machine can start a thread");
 
-        watchdog.wait(seed, step_time_max);
+        watchdog.wait(seed, turn_time_max);
         thread.join().unwrap_or_else(|panic| resume_unwind(panic));
     });
 }
@@ -137,7 +136,7 @@ pub(crate) fn is_available() -> bool {
     static HAS_PASSED: LazyLock<bool> = LazyLock::new(|| {
         let observe = || {
             let mut seen = None;
-            enclose(0, &[], STEP_TIME_MAX, || {
+            enclose(0, &[], TURN_TIME_MAX, || {
                 let hash = std::hash::BuildHasher::hash_one(&RandomState::new(), 0);
                 let (time, _) =
                     enter(LocalTime::ZERO, WallTime::ZERO, || UNIX_EPOCH.elapsed().ok());
@@ -184,7 +183,7 @@ pub(crate) fn enter<R>(
     CLOCKS.set(is_simulation_thread.then_some(clocks));
     HAS_UNWOUND.set(false);
 
-    let result = watchdog::step(run);
+    let result = watchdog::take_turn(run);
     CLOCKS.set(None);
     (result, ESCAPE.take())
 }
@@ -215,10 +214,10 @@ pub(crate) fn has_unwound() -> bool {
 
 /// Notes that a task has used up tokio's cooperative budget. Busy loops are detected by counting
 /// clock readings, but a loop around a closed socket reads no clock. So this counts as
-/// `READINGS_PER_BUSY_TURN` readings.
+/// `READINGS_PER_BUSY_POLL` readings.
 #[cfg_attr(not(tokio_unstable), expect(dead_code, reason = "only a hook of tokio calls it"))]
-pub(crate) fn count_busy_turn() {
-    count_readings(READINGS_PER_BUSY_TURN);
+pub(crate) fn count_busy_poll() {
+    count_readings(READINGS_PER_BUSY_POLL);
 }
 
 /// Whether this thread is running the code of a simulated node or of an invariant.
@@ -244,8 +243,8 @@ fn count_readings(count: u32) -> Option<Clocks> {
 
     if clocks.readings >= CLOCK_READINGS_MAX {
         forbid(SPINS);
-        // The tasks will never all wait, so force the step to end.
-        runtime::end_step(Duration::ZERO);
+        // The tasks will never all wait, so force the turn to end.
+        runtime::end_turn(Duration::ZERO);
     }
     Some(clocks)
 }
@@ -254,7 +253,7 @@ fn count_readings(count: u32) -> Option<Clocks> {
 /// the time until its next timer. The sleep ends at once in any case.
 fn on_timed_wait(timeout: Duration) {
     if runtime::is_parking() {
-        runtime::end_step(timeout);
+        runtime::end_turn(timeout);
     } else {
         forbid(BLOCKS);
     }
@@ -266,7 +265,7 @@ fn forbid(reason: &'static str) -> bool {
     let Some(mut clocks) = CLOCKS.get() else { return false };
     ESCAPE.set(ESCAPE.get().or(Some(reason)));
 
-    // Let the clocks advance, so that code which retries until a deadline still ends its step.
+    // Let the clocks advance, so that code which retries until a deadline still ends its turn.
     clocks.monotonic += Duration::from_millis(1);
     clocks.wall += Duration::from_millis(1);
     CLOCKS.set(Some(clocks));

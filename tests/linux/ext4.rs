@@ -62,11 +62,13 @@ fn real_full_ext4_refuses_the_same_calls_but_for_the_documented_ones() {
                 mount -o loop image root && cd root && /usr/bin/python3 ../full.py fill";
     let real = output("unshare", &["--mount", "sh", "-c", fill]);
 
-    let test = ["crash-test", "--run=/usr/bin/python3 -B full.py", "--fail=6:ENOSPC", "--steps"];
-    let steps = output(env!("CARGO_BIN_EXE_elara"), &test);
+    let test =
+        ["crash-test", "--run=/usr/bin/python3 -B full.py", "--fail=6:ENOSPC", "--operations"];
+    let operations = output(env!("CARGO_BIN_EXE_elara"), &test);
 
-    let mut simulated: Vec<_> = steps.lines().filter_map(|step| step.split('`').nth(1)).collect();
-    assert_eq!(simulated.len(), real.lines().count(), "{steps}");
+    let mut simulated: Vec<_> =
+        operations.lines().filter_map(|operation| operation.split('`').nth(1)).collect();
+    assert_eq!(simulated.len(), real.lines().count(), "{operations}");
     simulated.retain(|line| !real.lines().any(|real_line| real_line == *line));
     assert_eq!(
         simulated,

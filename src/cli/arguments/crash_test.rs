@@ -22,7 +22,7 @@ Examples:
   elara crash-test --setup './tool init' --run './tool add 7' --check './tool verify' --errors
   elara crash-test --run 'make install'                     list what a power failure \
   at the end would lose
-  elara crash-test --run ./save --steps                     number the steps
+  elara crash-test --run ./save --operations                number the operations
   elara crash-test --run ./save --check ./load --at 3 --lose 'writes data' --export crashed
   elara crash-test total-power-failure                      every crash point of the nodes \
   of a scenario
@@ -41,10 +41,10 @@ const ONE_STATE: &str = "One state";
 
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES, group = ArgGroup::new("judge").args(["check", "scenario"]))]
-#[command(group = ArgGroup::new("one_run").args(["at", "steps"]))]
+#[command(group = ArgGroup::new("one_run").args(["at", "operations"]))]
 #[allow(clippy::struct_excessive_bools, reason = "each is an option of the command line")]
 pub struct CrashTestArguments {
-    /// The shell command to test; power fails after each of its steps
+    /// The shell command to test; power fails after each of its operations
     #[arg(
         long,
         value_name = "COMMAND",
@@ -72,7 +72,7 @@ pub struct CrashTestArguments {
     /// Also tear writes inside a sector
     #[arg(long, help_heading = FAULT_INJECTION)]
     pub torn_sectors: bool,
-    /// Also let power fail at each step of the check, and check again
+    /// Also let power fail at each operation of the check, and check again
     #[arg(long, requires = "check", help_heading = FAULT_INJECTION)]
     pub crash_recovery: bool,
     /// Also fail each call of the disk in turn, with EIO or a full disk
@@ -96,12 +96,12 @@ pub struct CrashTestArguments {
     /// (repeatable)
     #[arg(long, value_name = "PATTERN", requires = "judge")]
     pub known: Vec<KnownMistake>,
-    /// Only list the steps of --run, with their numbers
+    /// Only list the operations of --run, with their numbers
     #[arg(
         long,
         conflicts_with_all = ["at", "lose", "second_at", "export", "format", "out", "report"]
     )]
-    pub steps: bool,
+    pub operations: bool,
     /// Try further states for this time, such as 10m, and then stop
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
     #[arg(help_heading = LIMITS)]
@@ -134,7 +134,7 @@ const COMMAND_ONLY_OPTIONS: [&str; 10] = [
     "errors",
     "second_life",
     "faults",
-    "steps",
+    "operations",
     "export",
     "at",
 ];
@@ -142,12 +142,12 @@ const COMMAND_ONLY_OPTIONS: [&str; 10] = [
 #[derive(Args, Debug)]
 #[command(next_help_heading = "A scenario instead of commands")]
 pub struct CrashScenarioArguments {
-    /// A scenario (a file, or the name of a shipped one): its power failure is moved to each step
-    /// of each node
+    /// A scenario (a file, or the name of a shipped one): its power failure is moved to each
+    /// operation of each node
     #[arg(value_name = "SCENARIO", conflicts_with_all = COMMAND_ONLY_OPTIONS)]
     pub scenario: Option<String>,
-    /// Test the steps up to this time of the run, such as 5s; default: the first 2,000 steps, or
-    /// 100 of programs
+    /// Test the operations up to this time of the run, such as 5s; default: the first 2,000
+    /// operations, or 100 of programs
     #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with = "run")]
     pub until: Option<Duration>,
     /// Switch a pattern off (repeatable)
@@ -161,10 +161,10 @@ pub struct CrashScenarioArguments {
 #[derive(Args, Debug)]
 #[command(next_help_heading = ONE_STATE)]
 pub struct CaseArguments {
-    /// Test only one state: power fails after this step
+    /// Test only one state: power fails after this operation
     #[arg(
         long,
-        value_name = "STEP",
+        value_name = "OPERATION",
         conflicts_with_all = ["crash_recovery", "errors", "second_life", "shard"]
     )]
     pub at: Option<usize>,
@@ -172,9 +172,14 @@ pub struct CaseArguments {
     /// else survives
     #[arg(long, value_name = "LOSS", requires = "at")]
     lose: Vec<Loss>,
-    /// Power fails again: after this step of the program's second run, or after a step of the
-    /// check, as in check:3
-    #[arg(long, value_name = "[check:]STEP", value_parser = parse_second_step, requires = "at")]
+    /// Power fails again: after this operation of the program's second run, or after an operation
+    /// of the check, as in check:3
+    #[arg(
+        long,
+        value_name = "[check:]OPERATION",
+        value_parser = parse_second_operation,
+        requires = "at"
+    )]
     second_at: Option<(SecondStart, usize)>,
     /// A loss of that power failure (repeatable)
     #[arg(long, value_name = "LOSS", requires = "second_at")]
@@ -182,8 +187,8 @@ pub struct CaseArguments {
     /// A kill ends the first life, so the second one finds all that is unsynced
     #[arg(long, requires = "second_at", conflicts_with = "lose")]
     killed: bool,
-    /// This step fails, as in 3:EIO, 3:ENOSPC, 3:ENOSPC-once or 3:close
-    #[arg(long, value_name = "STEP:ERROR", requires = "one_run")]
+    /// This operation fails, as in 3:EIO, 3:ENOSPC, 3:ENOSPC-once or 3:close
+    #[arg(long, value_name = "OPERATION:ERROR", requires = "one_run")]
     pub fail: Option<InjectedError>,
 }
 
@@ -227,13 +232,15 @@ impl CrashTestArguments {
 }
 
 impl CaseArguments {
-    /// The single crash to test: its step, the changes that it loses, and perhaps a disk error and
-    /// a second crash. `None` without `--at`.
+    /// The single crash to test: its operation, the changes that it loses, and perhaps a disk error
+    /// and a second crash. `None` without `--at`.
     pub fn case(&self) -> Result<Option<CrashCase>, String> {
         let crash = |at, loses: &[Loss]| ChosenCrash { at, loses: loses.to_vec() };
         let second = match self.second_at {
             Some((SecondStart::Check, _)) if self.killed => {
-                return Err("--killed needs a step of the second run, not of the check".into());
+                return Err(
+                    "--killed needs an operation of the second run, not of the check".into()
+                );
             }
             Some((_, at)) if self.killed => Some((SecondStart::RunAfterKill, at)),
             second => second,
@@ -249,7 +256,7 @@ impl CaseArguments {
     /// The options that repeat this crash, such as `--at 3 --lose 'writes data'`. They are quoted
     /// for a shell, and each comes after a space.
     pub fn format_options(case: &CrashCase) -> String {
-        // `prefix` goes before the option's name and `command` before the step:
+        // `prefix` goes before the option's name and `command` before the operation:
         // `--second-at check:3`.
         let crash_options = |prefix: &str, command: &str, crash: &ChosenCrash| {
             let mut text = format!(" --{prefix}at {command}{}", crash.at);
@@ -278,14 +285,14 @@ impl CaseArguments {
     }
 }
 
-/// Parses the step of a second crash: `3` is a step of the program's second run, and `check:3` a
-/// step of the check.
-fn parse_second_step(text: &str) -> Result<(SecondStart, usize), String> {
-    let (start, step) = match text.strip_prefix("check:") {
-        Some(step) => (SecondStart::Check, step),
+/// Parses the operation of a second crash: `3` is an operation of the program's second run, and
+/// `check:3` an operation of the check.
+fn parse_second_operation(text: &str) -> Result<(SecondStart, usize), String> {
+    let (start, operation) = match text.strip_prefix("check:") {
+        Some(operation) => (SecondStart::Check, operation),
         None => (SecondStart::Run, text),
     };
-    Ok((start, step.parse().map_err(|_| "expected a step, as in `3` or `check:3`")?))
+    Ok((start, operation.parse().map_err(|_| "expected an operation, as in `3` or `check:3`")?))
 }
 
 fn file_system_parser() -> impl TypedValueParser<Value = FileSystem> {

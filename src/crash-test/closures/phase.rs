@@ -17,7 +17,7 @@ use std::{env, process};
 
 use crate::report::CrashReport;
 use crate::{Commands, CrashFaults};
-use elara_run::this_test::{command_of_this_test, test_name};
+use elara_explore::this_test::{command_of_this_test, test_name};
 
 /// The variable that tells a process its closure, the number of its crash test, and the line of
 /// that test.

@@ -9,8 +9,8 @@ use elara_base::node::inodes::ErrorVisibility;
 use elara_base::node::unsynced::{ChangeKind, FileSystem};
 
 use crate::execution::FailingCall;
-use elara_diagnosis::step::DiskStepKind;
-use elara_diagnosis::step::InjectedErrorKind::{self, Close, Full, FullOnce, Io};
+use elara_diagnosis::operation::DiskOperationKind;
+use elara_diagnosis::operation::InjectedErrorKind::{self, Close, Full, FullOnce, Io};
 
 /// The unit in which ext4 gives space to a file.
 const BLOCK_BYTES: u64 = 4096;
@@ -32,9 +32,9 @@ pub(super) enum SpaceNeeded {
 /// A call that was made to fail, as the program sees it.
 #[derive(Clone, Debug)]
 pub(crate) struct InjectedFailure {
-    pub kind: DiskStepKind,
+    pub kind: DiskOperationKind,
     pub error: DiskError,
-    /// See [`DiskStep::short_at`](elara_diagnosis::step::DiskStep::short_at).
+    /// See [`DiskOperation::short_at`](elara_diagnosis::operation::DiskOperation::short_at).
     pub short_at: Option<u64>,
 }
 
@@ -84,21 +84,26 @@ impl Injector {
             _ => &[Io, Full],
         };
         let error = self.error_of_call(number, errors, needs)?;
-        Some(self.record_failure(number, DiskStepKind::Change(kind), error, None))
+        Some(self.record_failure(number, DiskOperationKind::Change(kind), error, None))
     }
 
     /// The error of a sync, if it fails. `file` is `None` for the sync of a directory.
     pub(super) fn sync(&mut self, number: u64, file: Option<FileId>) -> Option<InjectedFailure> {
         if std::mem::take(&mut self.is_closing) {
-            return Some(self.record_failure(number, DiskStepKind::Close, DiskError::Sync, None));
+            return Some(self.record_failure(
+                number,
+                DiskOperationKind::Close,
+                DiskError::Sync,
+                None,
+            ));
         }
 
         let kind = match file {
             Some(file) => {
                 self.last_writes.remove(&file);
-                DiskStepKind::Sync
+                DiskOperationKind::Sync
             }
-            None => DiskStepKind::SyncDirectory,
+            None => DiskOperationKind::SyncDirectory,
         };
 
         let error = self.error_of_call(number, &[Io, Full], SpaceNeeded::None)?;
@@ -143,7 +148,7 @@ impl Injector {
             self.needs_posix |= !cut.is_multiple_of(BLOCK_BYTES);
             short_at = Some(cut);
         }
-        Some(self.record_failure(number, DiskStepKind::Write, error, short_at))
+        Some(self.record_failure(number, DiskOperationKind::Write, error, short_at))
     }
 
     /// Whether this close fails. Only one with unsynced data can, on a file system that writes
@@ -205,7 +210,7 @@ impl Injector {
     fn record_failure(
         &mut self,
         number: u64,
-        kind: DiskStepKind,
+        kind: DiskOperationKind,
         error: DiskError,
         short_at: Option<u64>,
     ) -> InjectedFailure {

@@ -87,7 +87,7 @@ impl RecordedCommand<'_> {
         let report = result.unwrap_or_default();
         let untested = |covered| Covered { tested: 0, ..covered };
         Ok(CrashReport {
-            points: Covered { tested: 0, of: self.steps().len() as u64 },
+            points: Covered { tested: 0, of: self.operations().len() as u64 },
             recovery_points: report.recovery_points.map(untested),
             second_points: report.second_points.map(untested),
             errors: report.errors.map(untested),

@@ -18,7 +18,7 @@ use crate::search::second_crash::{
 };
 use crate::search::{CrashOptions, Explain, Tally, Trial, visit};
 use elara_diagnosis::finding::{CrashFinding, Mistake};
-use elara_diagnosis::step::{DiskStep, InjectedError};
+use elara_diagnosis::operation::{DiskOperation, InjectedError};
 use elara_diagnosis::subject::{StateVerdict, Subject};
 
 /// The number of acknowledgements after an injected error at which power fails, besides the end.
@@ -49,7 +49,7 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
     add_warnings(&run, &mut tally.report);
 
     if commands.check.is_none() {
-        let unsynced_at_end = run.unsynced(&run.point(run.steps().len()));
+        let unsynced_at_end = run.unsynced(&run.point(run.operations().len()));
         tally.report.at_risk = Some(at_risk(&unsynced_at_end));
         return run.conclude(Ok(tally.report), options);
     }
@@ -57,7 +57,7 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
 
     let explain = |case: &CrashCase| explain(&run, case, options);
     tally.visit_points(&run);
-    if !tally.was_stopped && fails_without_loss(&run, run.steps().len()) {
+    if !tally.was_stopped && fails_without_loss(&run, run.operations().len()) {
         let remark = "The check also fails if the program ends and nothing is lost, so the check \
             itself may be wrong.";
         tally.report.remarks.push(remark.to_owned());
@@ -144,7 +144,7 @@ fn replay(
         }
     })?;
 
-    tally.report.points = Covered { tested: 1, of: run.steps().len() as u64 };
+    tally.report.points = Covered { tested: 1, of: run.operations().len() as u64 };
     tally.explain(&|case| explain(run, case, options));
     let mut report = tally.finish(&|group| add_places(run, group));
 
@@ -181,11 +181,11 @@ pub fn printed_path(folder: &Path) -> PathBuf {
     path.into()
 }
 
-/// The steps of the run, with this error if there is one, each as a clause.
+/// The operations of the run, with this error if there is one, each as a clause.
 ///
 /// # Errors
 /// If this machine cannot run programs, the set-up or the run fails, or it cannot have that error.
-pub fn list_steps(
+pub fn list_operations(
     commands: &Commands,
     options: &CrashOptions<'_>,
     error: Option<InjectedError>,
@@ -195,12 +195,12 @@ pub fn list_steps(
         run = run.with_error(error)?;
     }
     run.check_host()?;
-    Ok(run.steps().iter().map(DiskStep::clause).collect())
+    Ok(run.operations().iter().map(DiskOperation::clause).collect())
 }
 
 /// Adds doubts and remarks about a run that tests less than its author probably expects.
 fn add_warnings(run: &RecordedCommand<'_>, report: &mut CrashReport) {
-    let steps = run.steps();
+    let operations = run.operations();
     let in_memory = run.file_in_memory().map(|path| {
         format!(
             "The program changed {path}, which is in memory here: every power failure loses \
@@ -208,7 +208,9 @@ fn add_warnings(run: &RecordedCommand<'_>, report: &mut CrashReport) {
         )
     });
 
-    let Some(last_operation) = steps.iter().rposition(|step| !step.is_acknowledgement()) else {
+    let Some(last_operation) =
+        operations.iter().rposition(|operation| !operation.is_acknowledgement())
+    else {
         report.doubts.push("The program changed nothing on the disk.".to_owned());
         report.doubts.extend(in_memory);
         return;
@@ -220,8 +222,8 @@ fn add_warnings(run: &RecordedCommand<'_>, report: &mut CrashReport) {
     }
 
     let lines_after =
-        |steps| run.printed(&run.point(steps)).split(|&byte| byte == b'\n').count() - 1;
-    if lines_after(last_operation + 1) == 0 && lines_after(steps.len()) > 1 {
+        |operations| run.printed(&run.point(operations)).split(|&byte| byte == b'\n').count() - 1;
+    if lines_after(last_operation + 1) == 0 && lines_after(operations.len()) > 1 {
         report.remarks.push(
             "The program printed all its lines after its last disk operation, so before that the \
              check could demand none of them. If they are acknowledgements, flush standard output \
@@ -257,7 +259,7 @@ fn at_risk(unsynced: &Unsynced) -> Vec<String> {
     clauses.into_iter().map(sentence).collect()
 }
 
-/// Returns an error if the check fails before the run has taken any step.
+/// Returns an error if the check fails before the run has made any operation.
 fn check_first_state(run: &RecordedCommand<'_>) -> Result<(), String> {
     let StateVerdict::Failed(complaint) = run.test(&run.point(0), &[]).verdict else {
         return Ok(());
@@ -265,9 +267,9 @@ fn check_first_state(run: &RecordedCommand<'_>) -> Result<(), String> {
 
     let lines: String = complaint.output.iter().flat_map(|line| ["\n  | ", line]).collect();
     Err(format!(
-        "the check refuses the first state, which a power failure before the first step leaves. \
-         Make it accept that state, with nothing printed yet, or create another one with a setup \
-         command.\n{}{lines}",
+        "the check refuses the first state, which a power failure before the first operation \
+         leaves. Make it accept that state, with nothing printed yet, or create another one with a \
+         setup command.\n{}{lines}",
         complaint.message
     ))
 }
@@ -290,17 +292,17 @@ fn with_subject<T>(
     Ok(then(&second, crash))
 }
 
-/// Checks that the subject has the step of a crash, and that its losses are possible there.
+/// Checks that the subject has the operation of a crash, and that its losses are possible there.
 fn validate(subject: &RecordedCommand<'_>, crash: &ChosenCrash) -> Result<(), String> {
     let ChosenCrash { at, loses } = crash;
     subject.check_host()?;
 
     let name = subject.name().to_lowercase();
-    let steps = subject.steps().len();
-    if *at > steps {
+    let operations = subject.operations().len();
+    if *at > operations {
         return Err(format!(
-            "there is no step {at}: {name} takes {}",
-            count_of(steps as u64, "step")
+            "there is no operation {at}: {name} makes {}",
+            count_of(operations as u64, "operation")
         ));
     }
 
@@ -317,7 +319,7 @@ fn validate(subject: &RecordedCommand<'_>, crash: &ChosenCrash) -> Result<(), St
     } else {
         format!("it can lose {}", join_list(all))
     };
-    Err(format!("{name} cannot lose `{loss}` after step {at}; {possible}"))
+    Err(format!("{name} cannot lose `{loss}` after operation {at}; {possible}"))
 }
 
 /// Diagnoses a failed case. `None` if it does not fail again, or if the real machine interfered.
@@ -332,7 +334,8 @@ fn explain(
     let mut explained = explained.expect("the case was tested")?;
 
     match &explained.case.second_crash {
-        // It needs no step of the second life, so power could have failed in place of the kill.
+        // It needs no operation of the second life, so power could have failed in place of the
+        // kill.
         Some((SecondStart::RunAfterKill, ChosenCrash { at: 0, loses })) => {
             let crash = ChosenCrash { at: case.crash.at, loses: loses.clone() };
             return explain(run, &CrashCase { crash, second_crash: None, ..*case }, options);
@@ -379,10 +382,10 @@ fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[CrashFinding], tally: &m
         if (options.stop)() {
             return None;
         }
-        let run = run.with_error(error).expect("that step can fail");
+        let run = run.with_error(error).expect("that operation can fail");
 
         let mut trials = Vec::new();
-        for at in points_after_error(run.steps()) {
+        for at in points_after_error(run.operations()) {
             let mut states = vec![Vec::new()];
             if mistakes.is_empty() {
                 states.push(run.unsynced(&run.point(at)).all());
@@ -414,10 +417,10 @@ fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[CrashFinding], tally: &m
 }
 
 /// The crash points after the first acknowledgements that follow an error, and the end.
-fn points_after_error(steps: &[DiskStep]) -> impl Iterator<Item = usize> {
-    let from_error = (1..).zip(steps).skip_while(|(_, step)| step.error.is_none());
-    let acknowledgements = from_error.filter(|(_, step)| step.is_acknowledgement());
-    acknowledgements.map(|(at, _)| at).take(ACKNOWLEDGEMENTS_AFTER_ERROR).chain([steps.len()])
+fn points_after_error(operations: &[DiskOperation]) -> impl Iterator<Item = usize> {
+    let from_error = (1..).zip(operations).skip_while(|(_, operation)| operation.error.is_none());
+    let acknowledgements = from_error.filter(|(_, operation)| operation.is_acknowledgement());
+    acknowledgements.map(|(at, _)| at).take(ACKNOWLEDGEMENTS_AFTER_ERROR).chain([operations.len()])
 }
 
 /// The kind of the complaint, if the trial has failed.

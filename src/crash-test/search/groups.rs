@@ -9,7 +9,7 @@
 //!    losses; or else
 //! 2. one at the crash point before, with the same kinds of losses and the same complaint; or else
 //! 3. all others with these kinds of losses and this complaint that begin after the same kind of
-//!    step.
+//!    operation.
 //!
 //! That guess must not decide the verdict. So if mistakes are known, each failure is diagnosed, and
 //! accepted only by its own text.
@@ -25,7 +25,7 @@ use crate::report::{ChosenCrash, CrashCase, FailureGroup};
 use crate::search::{CrashOptions, Explain, FailedState, Tally};
 use elara_diagnosis::diagnosis::{CrashDiagnosis, diagnose_command};
 use elara_diagnosis::finding::CrashFinding;
-use elara_diagnosis::step::masked;
+use elara_diagnosis::operation::masked;
 use elara_diagnosis::subject::Subject;
 
 /// The number of classes that are still diagnosed when the user wants to stop.
@@ -93,7 +93,7 @@ pub(super) fn explain(
     let diagnosis = diagnose_command(subject, &options.point(crash.at), &crash.loses, keeps_apart)?;
 
     let mut case = case.clone();
-    let reduced = ChosenCrash { at: diagnosis.point.steps, loses: diagnosis.losses.clone() };
+    let reduced = ChosenCrash { at: diagnosis.point.operations, loses: diagnosis.losses.clone() };
     match &mut case.second_crash {
         Some((_, second)) => *second = reduced,
         None => case.crash = reduced,
@@ -118,8 +118,8 @@ fn symptoms(FailedState { case, complaint, .. }: &FailedState) -> (Vec<String>, 
     (kinds, complaint.kind())
 }
 
-/// The number of steps by which the last power failure of a case follows that of another; `None` if
-/// they differ before it.
+/// The number of operations by which the last power failure of a case follows that of another;
+/// `None` if they differ before it.
 fn distance(earlier: &CrashCase, later: &CrashCase) -> Option<usize> {
     let first_crash = |case: &CrashCase| {
         case.second_crash.as_ref().map(|(start, _)| (*start, case.crash.clone()))
@@ -140,25 +140,27 @@ fn classes(failed: &[FailedState]) -> Vec<Vec<&FailedState>> {
     let mut latest_with_symptoms = SortedMap::<_, usize>::new();
 
     for (index, state) in failed.iter().enumerate() {
-        let steps_since = |other: &usize| distance(&failed[*other].case, &state.case);
+        let operations_since = |other: &usize| distance(&failed[*other].case, &state.case);
         let symptoms @ (kinds, complaint) = &all_symptoms[index];
 
         // Rule 1: a simpler failure at the same crash point.
-        let at_same_point = (0..index).rev().take_while(|other| steps_since(other) == Some(0));
+        let at_same_point = (0..index).rev().take_while(|other| operations_since(other) == Some(0));
         let is_simpler = |&other: &usize| {
             let (other_kinds, other_complaint) = &all_symptoms[other];
             other_complaint == complaint && other_kinds.iter().all(|kind| kinds.contains(kind))
         };
         let simpler = at_same_point.filter(is_simpler).last();
 
-        // Rule 2: the same symptoms, at most one step earlier.
+        // Rule 2: the same symptoms, at most one operation earlier.
         let latest = latest_with_symptoms.insert(symptoms, index);
-        let continued = latest.filter(|other| matches!(steps_since(other), Some(0 | 1)));
+        let continued = latest.filter(|other| matches!(operations_since(other), Some(0 | 1)));
 
-        // Rule 3: the same symptoms after the same kind of step.
+        // Rule 3: the same symptoms after the same kind of operation.
         let class = match simpler.or(continued) {
             Some(other) => class_of[other],
-            None => *class_by_start.entry((symptoms, &state.step)).or_insert_with(|| classes.len()),
+            None => {
+                *class_by_start.entry((symptoms, &state.operation)).or_insert_with(|| classes.len())
+            }
         };
 
         classes.resize_with(classes.len().max(class + 1), Vec::new);
@@ -218,14 +220,14 @@ impl Tally<'_> {
         explained.known = explained.known.or_else(|| matching_pattern(known, finding));
 
         // A pattern may still match the places in the source, which are looked up once per group.
-        // So an unsettled failure only joins a group that names the very same steps.
+        // So an unsettled failure only joins a group that names the very same operations.
         let is_settled = known.is_empty() || explained.known.is_some();
         let same = self.groups.iter().position(|group| {
             let is_same_mistake = group.diagnosis.finding.signature == finding.signature
                 && group.known == explained.known;
-            let has_same_steps = group.case.position() == explained.case.position()
-                && group.diagnosis.steps == explained.diagnosis.steps;
-            is_same_mistake && (is_settled || has_same_steps)
+            let has_same_operations = group.case.position() == explained.case.position()
+                && group.diagnosis.operations == explained.diagnosis.operations;
+            is_same_mistake && (is_settled || has_same_operations)
         });
 
         // The earliest failure represents its group.

@@ -11,8 +11,8 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 
 use crate::report::{ChosenCrash, Covered, CrashCase};
 use crate::search::{CrashOptions, Explain, Tally, Trial};
+use elara_diagnosis::operation::DiskOperation;
 use elara_diagnosis::states::{FurtherStates, StateSequence, take_turns};
-use elara_diagnosis::step::DiskStep;
 use elara_diagnosis::subject::{StateVerdict, Subject};
 
 /// The number of crash points of each kind that are visited before all others.
@@ -39,7 +39,7 @@ pub(super) struct OpenPoint {
 pub(super) struct RankedPoint {
     /// The number of earlier crash points of its kind, up to [`FIRST_OF_KIND`].
     pub rank: usize,
-    /// The number of steps before it.
+    /// The number of operations before it.
     pub at: usize,
 }
 
@@ -47,7 +47,7 @@ impl Tally<'_> {
     /// Tests the first states of each crash point, and gives it its share of the budget.
     pub(super) fn visit_points(&mut self, subject: &dyn Subject) {
         let options = self.options;
-        let all = ranked_points(subject.steps());
+        let all = ranked_points(subject.operations());
         let in_shard = options.share(&all);
 
         let failed_points = Mutex::new(SortedSet::new());
@@ -104,7 +104,7 @@ impl Tally<'_> {
             let OpenPoint { at, wanted, .. } = open[index as usize];
             let unsynced = subject.unsynced(&options.point(at));
             let states =
-                StateSequence::new(&unsynced, &subject.steps()[..at], options.sector_writes());
+                StateSequence::new(&unsynced, &subject.operations()[..at], options.sector_writes());
             ControlFlow::Continue(states.further(wanted))
         };
 
@@ -147,7 +147,7 @@ fn try_case(subject: &dyn Subject, case: CrashCase, options: &CrashOptions<'_>) 
     (!is_cut_short).then_some(trial)
 }
 
-/// Tests the first states after this number of steps. `None` if it is stopped.
+/// Tests the first states after this number of operations. `None` if it is stopped.
 pub(super) fn test_point(
     subject: &dyn Subject,
     at: usize,
@@ -155,15 +155,17 @@ pub(super) fn test_point(
     case: &dyn Fn(ChosenCrash) -> CrashCase,
 ) -> Option<Vec<Trial>> {
     let unsynced = subject.unsynced(&options.point(at));
-    let states = StateSequence::new(&unsynced, &subject.steps()[..at], options.sector_writes());
+    let states =
+        StateSequence::new(&unsynced, &subject.operations()[..at], options.sector_writes());
     let test = |loses| try_case(subject, case(ChosenCrash { at, loses }), options);
     states.first().into_iter().map(test).collect()
 }
 
-/// The crash points after each step, sorted by rank. The last two steps decide the kind of a point.
-pub(super) fn ranked_points(steps: &[DiskStep]) -> Vec<RankedPoint> {
+/// The crash points after each operation, sorted by rank. The last two operations decide the kind
+/// of a point.
+pub(super) fn ranked_points(operations: &[DiskOperation]) -> Vec<RankedPoint> {
     let mut counts: SortedMap<(&str, &str), usize> = SortedMap::new();
-    let signatures: Vec<String> = steps.iter().map(DiskStep::signature).collect();
+    let signatures: Vec<String> = operations.iter().map(DiskOperation::signature).collect();
     let mut ranked = Vec::new();
 
     for (index, signature) in signatures.iter().enumerate() {

@@ -14,8 +14,8 @@ use crate::report::{ChosenCrash, Covered, CrashCase, SecondStart};
 use crate::search::points::{FIRST_OF_KIND, ranked_points, test_point};
 use crate::search::{CrashOptions, Tally, Trial};
 use elara_diagnosis::finding::CrashFinding;
+use elara_diagnosis::operation::DiskOperation;
 use elara_diagnosis::sentences::LOSSES_MAX;
-use elara_diagnosis::step::DiskStep;
 use elara_diagnosis::subject::{StateVerdict, Subject};
 
 const CANNOT_RUN_TWICE: &str = "The check also fails in a second life if the first one has ended \
@@ -32,8 +32,8 @@ pub(super) fn crash_recoveries(run: &RecordedCommand<'_>, tally: &mut Tally<'_>)
             return None;
         }
         let recovery = run.after(&first.crash, SecondStart::Check);
-        // The last step is the end, which adds nothing to the one before it.
-        let points = 1..recovery.steps().len();
+        // The last operation is the end, which adds nothing to the one before it.
+        let points = 1..recovery.operations().len();
         test_points(&recovery, &first.crash, SecondStart::Check, points, options)
     });
     tally.report.recovery_points = Some(Covered { tested, of: tested });
@@ -42,7 +42,7 @@ pub(super) fn crash_recoveries(run: &RecordedCommand<'_>, tally: &mut Tally<'_>)
 /// The outcome of one second life that ran to its end.
 struct SecondLife {
     first_crash_at: usize,
-    steps: u64,
+    operations: u64,
     failure: Option<String>,
 }
 
@@ -54,7 +54,7 @@ pub(super) fn crash_second_lives(
     tally: &mut Tally<'_>,
 ) {
     let options = tally.options;
-    let mut points = options.share(ranked_points(run.steps()));
+    let mut points = options.share(ranked_points(run.operations()));
     points.retain(|point| point.rank < FIRST_OF_KIND);
 
     let mut starts = Vec::new();
@@ -82,7 +82,7 @@ pub(super) fn crash_second_lives(
         let life = run.after(first, *start);
         lives.lock().expect("no holder panics").push(SecondLife {
             first_crash_at: first.at,
-            steps: life.steps().len() as u64,
+            operations: life.operations().len() as u64,
             failure: life.failure().map(str::to_owned),
         });
         test_points(&life, first, *start, one_of_each_kind(&life), options)
@@ -90,14 +90,15 @@ pub(super) fn crash_second_lives(
     let lives = lives.into_inner().expect("no holder panics");
 
     let report = &mut tally.report;
-    report.second_points = Some(Covered { tested, of: lives.iter().map(|life| life.steps).sum() });
+    report.second_points =
+        Some(Covered { tested, of: lives.iter().map(|life| life.operations).sum() });
     let failures =
         lives.iter().filter_map(|life| Some((life.first_crash_at, life.failure.as_ref()?)));
     if let Some((at, reason)) = failures.clone().min() {
         let count = failures.count();
         let all = lives.len();
         report.doubts.push(format!(
-            "The program failed in {count} of {all} second lives; after a crash at step {at}, \
+            "The program failed in {count} of {all} second lives; after a crash at operation {at}, \
              {reason}. If that is right, let the command exit with 0 then."
         ));
     }
@@ -105,7 +106,7 @@ pub(super) fn crash_second_lives(
     // If only second lives fail, perhaps the program cannot run twice at all.
     tally.was_stopped |= (options.stop)();
     if !tally.unexplained.is_empty() && tally.groups.is_empty() && !tally.was_stopped {
-        let end = ChosenCrash { at: run.steps().len(), loses: Vec::new() };
+        let end = ChosenCrash { at: run.operations().len(), loses: Vec::new() };
         let life = run.after(&end, SecondStart::Run);
         if one_of_each_kind(&life).any(|at| fails_without_loss(&life, at)) {
             report.remarks.push(CANNOT_RUN_TWICE.to_owned());
@@ -119,8 +120,8 @@ pub(super) fn fails_without_loss(run: &RecordedCommand<'_>, at: usize) -> bool {
 
 /// The first crash point of each kind, and the end.
 fn one_of_each_kind(life: &RecordedCommand<'_>) -> impl Iterator<Item = usize> {
-    let end = life.steps().len();
-    let points = ranked_points(life.steps()).into_iter();
+    let end = life.operations().len();
+    let points = ranked_points(life.operations()).into_iter();
     points.filter(move |point| point.rank == 0 || point.at == end).map(|point| point.at)
 }
 
@@ -147,7 +148,8 @@ pub(super) fn add_first_crash(
     start: SecondStart,
     finding: &mut CrashFinding,
 ) {
-    let after = run.steps()[..*at].last().map_or_else(|| "started".to_owned(), DiskStep::clause);
+    let after =
+        run.operations()[..*at].last().map_or_else(|| "started".to_owned(), DiskOperation::clause);
     let crash = if start == SecondStart::RunAfterKill || run.is_only_killed() {
         "It was killed, and all its writes survived".to_owned()
     } else {

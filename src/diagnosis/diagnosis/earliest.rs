@@ -3,7 +3,7 @@
 use elara_base::node::unsynced::{Loss, LostPart, SECTOR};
 use elara_base::primitives::ids::NodeId;
 
-use crate::diagnosis::{FailingState, SINGLE_STEPS, complaint, is_aligned, translate};
+use crate::diagnosis::{FailingState, SINGLE_OPERATIONS, complaint, is_aligned, translate};
 use crate::reduction::{Granularity, ListedLoss, reduce};
 use crate::subject::{CrashPoint, Subject};
 
@@ -68,18 +68,21 @@ impl FailingState<'_> {
         });
     }
 
-    /// Whether the subject fails with these losses before the last step.
+    /// Whether the subject fails with these losses before the last operation.
     fn fails_before(&self, losses: &[Loss]) -> bool {
-        let point = CrashPoint { steps: self.point.steps.saturating_sub(1), ..self.point.clone() };
+        let point = CrashPoint {
+            operations: self.point.operations.saturating_sub(1),
+            ..self.point.clone()
+        };
         let from = self.subject.unsynced(&self.point);
         let to = self.subject.unsynced(&point);
         complaint(self.subject, &point, &translate(losses, &from, &to)).is_some()
     }
 
-    /// Whether the failure is to be kept apart from one without losses before the step with this
-    /// index, because it needs the loss of data that this step does not touch.
+    /// Whether the failure is to be kept apart from one without losses before the operation with
+    /// this index, because it needs the loss of data that this operation does not touch.
     fn is_apart_from(&self, index: usize) -> bool {
-        let path = &self.subject.steps()[index].path;
+        let path = &self.subject.operations()[index].path;
         self.keeps_apart
             && self.losses.iter().any(|loss| loss.part.bytes().is_some() && loss.path != *path)
     }
@@ -107,40 +110,40 @@ impl FailingState<'_> {
     /// Moves the power failure back to a point with the same failure, directly after one without
     /// it. Returns whether it moved.
     fn move_back(&mut self) -> bool {
-        let start = self.point.steps;
+        let start = self.point.operations;
         let losses = self.losses.clone();
         let unsynced = self.subject.unsynced(&self.point);
 
-        let mut fails_at = |steps: usize| {
-            let point = CrashPoint { steps, ..self.point.clone() };
+        let mut fails_at = |operations: usize| {
+            let point = CrashPoint { operations, ..self.point.clone() };
             let earlier = translate(&losses, &unsynced, &self.subject.unsynced(&point));
             // Before the rename of a lost file, a failure without any loss is another mistake.
             let is_renamed = |loss: &Loss| loss.part.bytes().is_some() && !losses.contains(loss);
-            let is_other = (earlier.iter().any(is_renamed) || self.is_apart_from(steps))
+            let is_other = (earlier.iter().any(is_renamed) || self.is_apart_from(operations))
                 && complaint(self.subject, &point, &[]).is_some();
             !is_other && self.try_state(point, earlier)
         };
 
-        // Go back in single steps, then in doubling ones. Once a point passes, bisect.
+        // Go back in single operations, then in doubling ones. Once a point passes, bisect.
         let mut failing = start;
         let mut passing = None;
         while failing > passing.map_or(0, |passing| passing + 1) {
             let next = match passing {
                 Some(passing) => usize::midpoint(passing, failing),
-                None if start - failing < SINGLE_STEPS => failing - 1,
+                None if start - failing < SINGLE_OPERATIONS => failing - 1,
                 None => failing.saturating_sub(start - failing),
             };
             if fails_at(next) { failing = next } else { passing = Some(next) }
         }
 
-        assert_eq!(self.point.steps, failing, "the last failure is the earliest");
+        assert_eq!(self.point.operations, failing, "the last failure is the earliest");
         failing < start
     }
 
     /// Narrows a loss that reaches into the last write to the bytes before or behind that write, if
     /// those suffice.
     fn exclude_last_write(&mut self) {
-        let Some(write) = self.subject.steps()[..self.point.steps].last() else { return };
+        let Some(write) = self.subject.operations()[..self.point.operations].last() else { return };
         let [loss] = &self.losses.clone()[..] else { return };
         let unsynced = self.subject.unsynced(&self.point);
         let Some(lost) = loss.part.bytes() else { return };
@@ -162,21 +165,21 @@ impl FailingState<'_> {
         }
     }
 
-    /// Moves to the step before, if the subject fails there without losses, and only the last step
-    /// cures that. A sync would only swap one failure for another: two writes that must happen
-    /// together are not cured by an order.
+    /// Moves to the operation before, if the subject fails there without losses, and only the last
+    /// operation cures that. A sync would only swap one failure for another: two writes that must
+    /// happen together are not cured by an order.
     fn move_to_failure_without_losses(&mut self) -> bool {
         if self.losses.is_empty() {
             return false;
         }
-        let Some(steps) = self.point.steps.checked_sub(1) else { return false };
-        let point = CrashPoint { steps, ..self.point.clone() };
+        let Some(operations) = self.point.operations.checked_sub(1) else { return false };
+        let point = CrashPoint { operations, ..self.point.clone() };
 
         // A rename of unsynced data is wrong, whatever came before it.
-        let new_path = self.subject.steps()[point.steps].new_path.as_ref();
+        let new_path = self.subject.operations()[point.operations].new_path.as_ref();
         let is_renamed = |loss: &Loss| loss.part.bytes().is_some() && Some(&loss.path) == new_path;
         if self.losses.iter().any(is_renamed)
-            || self.is_apart_from(point.steps)
+            || self.is_apart_from(point.operations)
             || complaint(self.subject, &self.point, &[]).is_some()
         {
             return false;

@@ -12,16 +12,16 @@ use std::ops::Range;
 use elara_base::node::unsynced::{Loss, LostPart, SECTOR};
 use elara_simulation::world::disk::shapes::span;
 
+use crate::operation::{DiskOperation, DiskOperationKind};
 use crate::states::RECENT;
 use crate::states::space::{FileSpace, torn_at};
-use crate::step::{DiskStep, DiskStepKind};
 
 impl FileSpace<'_> {
-    /// The shapes that every crash point gets. They tear the last step if it writes to this file,
-    /// and otherwise all its unsynced data.
-    pub fn first_shapes(&self, steps: &[DiskStep], tears_sectors: bool) -> Vec<Loss> {
+    /// The shapes that every crash point gets. They tear the last operation if it writes to this
+    /// file, and otherwise all its unsynced data.
+    pub fn first_shapes(&self, operations: &[DiskOperation], tears_sectors: bool) -> Vec<Loss> {
         let file = self.file;
-        let write = steps.last().and_then(|step| self.written_by(step));
+        let write = operations.last().and_then(|operation| self.written_by(operation));
         let written = write.clone().unwrap_or_else(|| file.first_written..span(file).end);
         let &[start, ref inner @ .., end] = self.cuts_of(&written) else {
             unreachable!("a piece has two bounds")
@@ -68,8 +68,8 @@ impl FileSpace<'_> {
     }
 
     /// The recent writes, each lost as a whole, and torn at its front, middle and end.
-    pub fn further_shapes(&self, steps: &[DiskStep], tears_sectors: bool) -> Vec<Loss> {
-        let writes = steps.iter().rev().filter_map(|step| self.written_by(step));
+    pub fn further_shapes(&self, operations: &[DiskOperation], tears_sectors: bool) -> Vec<Loss> {
+        let writes = operations.iter().rev().filter_map(|operation| self.written_by(operation));
         let writes: Vec<_> = writes.take(RECENT).collect();
 
         let mut parts: Vec<_> = writes.iter().map(|written| self.pieces_of(written)).collect();
@@ -106,11 +106,12 @@ impl FileSpace<'_> {
         if start < end { self.pieces_of(&(start..end)) } else { LostPart::Tail(0) }
     }
 
-    /// The bytes that a step has written, if some of them are unsynced.
-    fn written_by(&self, step: &DiskStep) -> Option<Range<u64>> {
-        let bytes =
-            step.bytes.start.max(self.file.first_written)..step.bytes.end.min(self.file.len);
-        let is_own = step.kind == DiskStepKind::Write && step.inode == Some(self.file.inode);
+    /// The bytes that an operation has written, if some of them are unsynced.
+    fn written_by(&self, operation: &DiskOperation) -> Option<Range<u64>> {
+        let bytes = operation.bytes.start.max(self.file.first_written)
+            ..operation.bytes.end.min(self.file.len);
+        let is_own =
+            operation.kind == DiskOperationKind::Write && operation.inode == Some(self.file.inode);
         (is_own && self.file.loses(&LostPart::Bytes(bytes.clone()))).then_some(bytes)
     }
 

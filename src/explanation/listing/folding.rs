@@ -14,7 +14,7 @@ use std::ops::Range;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::words::{count_of, join_list};
-use elara_simulation::client::step::Step;
+use elara_simulation::steps::plan::Step;
 
 use crate::listing::Listing;
 use crate::selection::is_election;

@@ -1,22 +1,20 @@
-//! A scenario as the subject of a crash test: one of its power failures is moved from step to step.
-//!
-//! A *step* is a disk operation of a node, or a message that it sends. A *loss* is a piece of
-//! unsynced data that the power failure destroys.
+//! A scenario as the subject of a crash test: one of its power failures is moved from operation to
+//! operation. A *loss* is a piece of unsynced data that the power failure destroys.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::node::unsynced::{Loss, Unsynced};
 use elara_base::primitives::time::Instant;
-use elara_diagnosis::step::DiskStep;
+use elara_diagnosis::operation::DiskOperation;
 use elara_diagnosis::subject::{CrashPoint, StateResult, StateVerdict, Subject};
 use elara_run::options::RunOptions;
 use elara_run::programs::source_location_of_disk_call;
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::Target;
 
+use crate::diagnosis::operations::OperationMoment;
 use crate::diagnosis::states::{StateTrials, TestedState};
-use crate::diagnosis::steps::StepMoment;
 use crate::losses::power_failure;
 use crate::shrink::times::end_at;
 
@@ -28,17 +26,17 @@ pub const OUTAGE: Duration = Duration::from_millis(100);
 pub enum SubjectMode {
     /// The diagnosis of one node. The other nodes lose what the scenario lists.
     Diagnosis,
-    /// Like `Diagnosis`, but after the last step the power fails at its original moment, which the
-    /// failure needs.
+    /// Like `Diagnosis`, but after the last operation the power fails at its original moment, which
+    /// the failure needs.
     DiagnosisAtMoment,
-    /// The search through the steps of all nodes. The run ends soon after the recovery. If the node
-    /// that has taken the last step loses something, the others lose all that they can: a replica
-    /// that keeps its copy would hide the loss.
+    /// The search through the operations of all nodes. The run ends soon after the recovery. If the
+    /// node that has made the last operation loses something, the others lose all that they can: a
+    /// replica that keeps its copy would hide the loss.
     Search,
 }
 
-/// A power failure of a scenario, and the steps after which it may happen. Losses are those of the
-/// node of the last step.
+/// A power failure of a scenario, and the operations after which it may happen. Losses are those of
+/// the node of the last operation.
 pub struct ScenarioSubject<'a> {
     /// The runs that test its states.
     pub trials: &'a StateTrials<'a>,
@@ -48,27 +46,27 @@ pub struct ScenarioSubject<'a> {
     pub fault: usize,
     /// The purpose of its tests.
     pub mode: SubjectMode,
-    /// For each of the `steps`, its position in the run.
-    pub moments: Vec<StepMoment>,
-    /// The steps after which the power may fail.
-    pub steps: Vec<DiskStep>,
+    /// For each of the `operations`, its position in the run.
+    pub moments: Vec<OperationMoment>,
+    /// The operations after which the power may fail.
+    pub operations: Vec<DiskOperation>,
 }
 
 impl ScenarioSubject<'_> {
-    /// The moment of the last step before a crash point.
-    fn moment(&self, point: &CrashPoint) -> Option<StepMoment> {
-        self.moments[..point.steps].last().copied()
+    /// The moment of the last operation before a crash point.
+    fn moment(&self, point: &CrashPoint) -> Option<OperationMoment> {
+        self.moments[..point.operations].last().copied()
     }
 
-    /// The scenario in which power fails at this point, which must follow a step, with these
+    /// The scenario in which power fails at this point, which must follow an operation, with these
     /// losses.
     pub fn scenario_at(&self, point: &CrashPoint, losses: &[Loss]) -> Scenario {
-        let moment = self.moment(point).expect("the point follows a step");
+        let moment = self.moment(point).expect("the point follows an operation");
         let mut scenario = self.scenario.clone();
         scenario.disk.file_system = point.file_system;
 
         let failure = power_failure(&mut scenario, self.fault).expect("it is a power failure");
-        // The node of the last step is known by now, so name it, and give it a list of losses.
+        // The node of the last operation is known by now, so name it, and give it a list of losses.
         if failure.target == Target::TriggerNode {
             failure.target = Target::Node(moment.node);
             failure.loses = vec![(moment.node, Vec::new())];
@@ -87,8 +85,9 @@ impl ScenarioSubject<'_> {
             }
         }
 
-        // Power fails right after the step, without a random delay or a wait for unsynced data.
-        if self.mode != SubjectMode::DiagnosisAtMoment || point.steps < self.steps.len() {
+        // Power fails right after the operation, without a random delay or a wait for unsynced
+        // data.
+        if self.mode != SubjectMode::DiagnosisAtMoment || point.operations < self.operations.len() {
             failure.within = Duration::ZERO;
             failure.aim = Duration::ZERO;
             let scheduled = &mut scenario.faults[self.fault];
@@ -114,9 +113,9 @@ impl ScenarioSubject<'_> {
         (scenario, rerun)
     }
 
-    /// Runs `scenario`. If the point adds a sync, the node of its last step makes that sync.
+    /// Runs `scenario`. If the point adds a sync, the node of its last operation makes that sync.
     fn run(&self, point: &CrashPoint, scenario: &Scenario) -> Arc<TestedState> {
-        let node = self.moment(point).expect("the point follows a step").node;
+        let node = self.moment(point).expect("the point follows an operation").node;
         self.trials.test(scenario, point.added_sync.clone().map(|sync| (node, sync)))
     }
 }
@@ -129,12 +128,12 @@ impl Subject for ScenarioSubject<'_> {
         }
     }
 
-    fn steps(&self) -> &[DiskStep] {
-        &self.steps
+    fn operations(&self) -> &[DiskOperation] {
+        &self.operations
     }
 
-    /// The data that the node of the last step has not synced at this point. A run in which power
-    /// fails there without any loss shows it.
+    /// The data that the node of the last operation has not synced at this point. A run in which
+    /// power fails there without any loss shows it.
     fn unsynced(&self, point: &CrashPoint) -> Unsynced {
         let view = self.moment(point).and_then(|moment| {
             let rerun = self.run(point, &self.scenario_at(point, &[]));
@@ -144,18 +143,20 @@ impl Subject for ScenarioSubject<'_> {
     }
 
     /// Runs the scenario with a power failure at this point that has these losses. The verdict is
-    /// unknown if the power failure has missed its step.
+    /// unknown if the power failure has missed its operation.
     fn test(&self, point: &CrashPoint, losses: &[Loss]) -> StateResult {
         let unknown = |state, reason: &str| StateResult {
             state,
             verdict: StateVerdict::Unknown(reason.to_owned()),
         };
-        let Some(moment) = self.moment(point) else { return unknown(0, "no step has happened") };
+        let Some(moment) = self.moment(point) else {
+            return unknown(0, "no operation has happened");
+        };
         let (_, rerun) = self.run_with_losses(point, losses);
 
-        // In a search, power must fail at exactly the recorded time of the step. A diagnosis cannot
-        // require that: an added sync shortens later ones, and the two file systems sync different
-        // things.
+        // In a search, power must fail at exactly the recorded time of the operation. A diagnosis
+        // cannot require that: an added sync shortens later ones, and the two file systems sync
+        // different things.
         let must_keep_time = self.mode == SubjectMode::Search;
         let outage = rerun.outage(self.fault, moment.node);
         if outage.is_some_and(|outage| outage.at == moment.at || !must_keep_time)
@@ -165,14 +166,14 @@ impl Subject for ScenarioSubject<'_> {
         }
         unknown(
             rerun.tested.state,
-            "the run did not repeat up to its step, so the nodes may not be deterministic",
+            "the run did not repeat up to its operation, so the nodes may not be deterministic",
         )
     }
 
-    /// The place in the source code that has made the disk call of this step, if it is known. For a
-    /// real program, that takes a further run.
-    fn place(&self, step: usize) -> Option<String> {
-        let StepMoment { node, caller, .. } = self.moments[step];
+    /// The place in the source code that has made the disk call of this operation, if it is known.
+    /// For a real program, that takes a further run.
+    fn place(&self, operation: usize) -> Option<String> {
+        let OperationMoment { node, caller, .. } = self.moments[operation];
         if !self.trials.system.description().host.has_processes {
             // An async node's files call the disk later, from elara's code, so that caller is
             // useless.
@@ -181,7 +182,7 @@ impl Subject for ScenarioSubject<'_> {
             return caller.map(|caller| format!("{}:{}", caller.file(), caller.line()));
         }
 
-        source_location_of_disk_call(node, self.steps[step].call, || {
+        source_location_of_disk_call(node, self.operations[operation].call, || {
             _ = self.trials.report(&self.scenario, RunOptions::default());
         })
     }

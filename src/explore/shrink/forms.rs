@@ -15,8 +15,8 @@ use elara_base::primitives::time::Instant;
 use elara_run::report::RunReport;
 use elara_run::survives_steps;
 use elara_scenario::Scenario;
-use elara_simulation::client::step::Step;
 use elara_simulation::outcome::FaultOrigin;
+use elara_simulation::steps::plan::Step;
 use elara_simulation::world::fault::ScheduledFault;
 
 use crate::shrink::Shrinker;

@@ -9,7 +9,7 @@ use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::system::OptionValue;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::WatchedMinority;
-use elara_simulation::client::step::Step;
+use elara_simulation::steps::plan::Step;
 use elara_simulation::world::cluster::{NodeName, Topology};
 use elara_simulation::world::fault::{
     ConcreteFault, Partition, PartitionShape, ScheduledFault, Target, Trigger,

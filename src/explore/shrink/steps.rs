@@ -19,7 +19,7 @@ use elara_base::primitives::sorted::SortedSet;
 use elara_base::trace::Fact;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
-use elara_simulation::client::step::{Firings, MessageGroup, MessageName, PlayedStep, Step};
+use elara_simulation::steps::plan::{Firings, MessageClass, MessageName, PlayedStep, Step};
 
 use crate::shrink::forms::length_of;
 pub(super) use crate::shrink::steps::trace::from_trace;
@@ -198,11 +198,11 @@ fn name_lost_messages(shrinker: &mut Shrinker<'_>) {
     let events = traced.recording.events_from(loss.first_event).iter();
     let groups = events.map_while(|event| match (&event.fact, event.node) {
         (&Fact::Lost { to, kind, .. }, Some(from)) => {
-            Some(MessageGroup { from, to: NodeId(to.0), kind })
+            Some(MessageClass { from, to: NodeId(to.0), kind })
         }
         _ => None,
     });
-    let groups: SortedSet<MessageGroup> = groups.collect();
+    let groups: SortedSet<MessageClass> = groups.collect();
 
     let losses: Vec<Step> = groups.into_iter().map(|group| Step::Lose(Some(group))).collect();
     let store = move |scenario: &mut Scenario, kept| {

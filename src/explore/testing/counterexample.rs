@@ -7,11 +7,11 @@ use std::path::Path;
 use std::time::{Duration, Instant as WallClock};
 use std::{env, fs, io, process, thread};
 
+use crate::this_test::{command_of_this_test, test_name};
 use elara_base::command_line::quoted;
 use elara_run::RunError;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
-use elara_run::this_test::{command_of_this_test, test_name};
 use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::diagnosis::Effort;

@@ -17,7 +17,7 @@ use elara_base::primitives::time::Instant;
 use elara_run::options::RunOptions;
 use elara_scenario::checkers::checks_performance;
 use elara_scenario::{Scenario, ScenarioFile};
-use elara_simulation::client::step::{Firings, Step};
+use elara_simulation::steps::plan::{Firings, Step};
 use elara_simulation::world::fault::{ConcreteFault, Target, Trigger};
 use elara_simulation::world::options::DiskOptions;
 

@@ -118,7 +118,7 @@ fn begin_sync(call: &mut Call<'_>, fd: Fd, scope: SyncScope) -> Result<usize> {
 /// Always succeeds, because sync(2) cannot report an error.
 pub(crate) fn sync(call: &mut Call<'_>) -> Result {
     // The whole node waits during this sync, so first let its output so far go out.
-    call.end_step_first()?;
+    call.end_turn_first()?;
     files::with_error_visibility(call, ErrorVisibility::Hidden, files::sync_all).or(Ok(()))
 }
 

@@ -149,7 +149,7 @@ pub(crate) fn times(call: &mut Call<'_>, times_at: Pointer) -> Result<u64> {
 }
 
 pub(crate) fn sched_yield(call: &mut Call<'_>) -> Result {
-    call.kernel.scheduler.yield_turn(call.tid);
+    call.kernel.scheduler.yield_slice(call.tid);
     Ok(())
 }
 

@@ -2,8 +2,7 @@
 //!
 //! As in Linux, only the first expiration after a read wakes anybody, and the later ones are
 //! counted at the next read. So a timer that nobody reads does not keep the node busy.
-//!
-//! A *step* of the wall clock is a jump, as when the clock is set. `clock.steps.wake_ups()` counts
+//! `clock.steps.wake_ups()` counts
 //! them.
 
 use std::cell::Cell;
@@ -67,9 +66,9 @@ impl Schedule {
 struct Timer {
     clock: ClockKind,
     schedule: Cell<Schedule>,
-    /// With `TFD_TIMER_CANCEL_ON_SET`: the number of steps of the wall clock that the program knows
+    /// With `TFD_TIMER_CANCEL_ON_SET`: the number of clock steps that the program knows
     /// of.
-    steps_seen: Cell<Option<u64>>,
+    clock_steps_seen: Cell<Option<u64>>,
     queues: Queues,
 }
 
@@ -82,7 +81,7 @@ impl Timer {
         let Schedule { clock, first, .. } = schedule;
         let has_expired = first.is_some_and(|first| first <= call.kernel.clock.read(clock));
         let at = if has_expired { None } else { first };
-        let alarm = Alarm { clock, at, steps_seen: self.steps_seen.get() };
+        let alarm = Alarm { clock, at, clock_steps_seen: self.clock_steps_seen.get() };
         call.kernel.alarms.set(&self.queues.readable, alarm);
         if has_expired {
             self.queues.readable.wake();
@@ -98,7 +97,7 @@ impl Timer {
     /// Whether the timer has `TFD_TIMER_CANCEL_ON_SET`, and the wall clock has jumped since the
     /// program last learned of a jump.
     fn is_canceled(&self, clock: &Clock) -> bool {
-        self.steps_seen.get().is_some_and(|seen| seen != clock.steps.wake_ups())
+        self.clock_steps_seen.get().is_some_and(|seen| seen != clock.steps.wake_ups())
     }
 }
 
@@ -112,7 +111,7 @@ pub(crate) fn timerfd_create(call: &mut Call<'_>, clock: i32, flags: i32) -> Res
     let timer = Timer {
         clock: ClockKind::of(clock)?,
         schedule: Cell::default(),
-        steps_seen: Cell::default(),
+        clock_steps_seen: Cell::default(),
         queues: Queues::default(),
     };
     call.install(timer, libc::O_RDWR | flags)
@@ -142,7 +141,7 @@ pub(crate) fn timerfd_settime(
 
     let can_be_canceled = clock == ClockKind::Wall && flags & libc::TFD_TIMER_CANCEL_ON_SET != 0;
     let was_canceled = can_be_canceled && !value.is_zero() && timer.is_canceled(clocks);
-    timer.steps_seen.set(can_be_canceled.then(|| clocks.steps.wake_ups()));
+    timer.clock_steps_seen.set(can_be_canceled.then(|| clocks.steps.wake_ups()));
     timer.set(call, Schedule { clock, first: (!value.is_zero()).then_some(first), interval });
 
     // As in Linux, the timer is set even if the call reports an earlier jump of the clock.
@@ -166,7 +165,7 @@ impl File for Timer {
 
         let (count, rest) = self.expire(&call.kernel.clock);
         if self.is_canceled(&call.kernel.clock) {
-            self.steps_seen.set(Some(call.kernel.clock.steps.wake_ups()));
+            self.clock_steps_seen.set(Some(call.kernel.clock.steps.wake_ups()));
             self.set(call, rest);
             return Err(ECANCELED);
         }

@@ -11,7 +11,7 @@ use crate::files::generated::Generated;
 /// The most bytes that one read of a device returns.
 const READ_MAX: usize = 32 << 20;
 
-/// The most bytes that a program can write to the file of the Antithesis SDK in one step.
+/// The most bytes that a program can write to the file of the Antithesis SDK in one turn.
 const ASSERTIONS_MAX: usize = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -21,7 +21,7 @@ use crate::files::inode::Inode;
 /// the end of the fault.
 const ERROR_TIME: Duration = Duration::from_millis(1);
 
-/// The files to close at the end of the step. A [`Handle`] cannot reach the disk when it is
+/// The files to close at the end of the turn. A [`Handle`] cannot reach the disk when it is
 /// dropped.
 pub(super) type Closed = Rc<RefCell<Vec<FileId>>>;
 
@@ -53,7 +53,7 @@ pub(super) fn perform<T>(
 
     // No crash can undo a program's write to a shared mapping. So a program with such a mapping
     // must not continue before the operation has completed.
-    call.kernel.must_end_step |= files.page_cache.is_written_by_stores();
+    call.kernel.must_end_turn |= files.page_cache.is_written_by_stores();
 
     // This also takes a backtrace, if one was requested for this operation.
     let result = call.watching_disk(operation);
@@ -81,14 +81,14 @@ pub(super) fn fail(call: &mut Call<'_>, error: DiskError) -> Errno {
     if error == DiskError::Full { ENOSPC } else { EIO }
 }
 
-/// Blocks until the disk operations of this step have completed. Call it before a change of the
+/// Blocks until the disk operations of this turn have completed. Call it before a change of the
 /// node's memory: a crash could undo those operations, but not the change that follows them.
 ///
 /// A blocked call runs again from its start, so a copy from the disk would read, and wait, for
-/// ever. `may_end_step` prevents that: a call waits for its own operations only once.
+/// ever. `may_end_turn` prevents that: a call waits for its own operations only once.
 pub(super) fn wait_for_operations(call: &mut Call<'_>) -> Result {
-    if call.kernel.files.has_pending_disk_io && call.may_end_step() {
-        Err(call.end_step())
+    if call.kernel.files.has_pending_disk_io && call.may_end_turn() {
+        Err(call.end_turn())
     } else {
         Ok(())
     }

@@ -149,7 +149,7 @@ pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Rc<Inode>) -> Result {
     }
 
     // The whole node will wait, so first let it send its output so far.
-    call.end_step_first()?;
+    call.end_turn_first()?;
     // Even the sync of a real directory that has not changed commits the journal of ext4. So the
     // directory needs its copy on the disk. In a crash test, this call also writes the changes of
     // shared mappings.
@@ -162,7 +162,7 @@ pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Rc<Inode>) -> Result {
 /// Syncs every dirty file and every directory of the disk, also after one has failed.
 pub(crate) fn sync_all(call: &mut Call<'_>) -> Result {
     // The whole node will wait, so first let it send its output so far.
-    call.end_step_first()?;
+    call.end_turn_first()?;
     call.kernel.files.write_stores(&mut call.machine);
 
     let mut pending = vec![Rc::clone(&call.kernel.files.root)];

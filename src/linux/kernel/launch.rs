@@ -67,7 +67,7 @@ pub enum LaunchKind {
         folder: PathBuf,
     },
     /// The command of a crash test. Its effects are in their exact order: the standard output of a
-    /// step was written after all its calls of the disk. Stores to a shared mapping are written to
+    /// turn was written after all its calls of the disk. Stores to a shared mapping are written to
     /// the disk, unsynced, before the next change of the disk, the next sync, the next output, and
     /// the end.
     Command {

@@ -1,5 +1,5 @@
 //! The actions of an operator with a shell on the machine: `ps`, `kill`, `ss -K`, and any other
-//! command. A [`step`](Kernel::step) must follow each change.
+//! command. A [`take_turn`](Kernel::take_turn) must follow each change.
 
 use std::cell::Cell;
 use std::rc::Rc;

@@ -55,7 +55,7 @@ impl Kernel {
         Some((thread.process, table::name(request)?))
     }
 
-    /// Ends a stall, if there is one with this `id`. A [`step`](Self::step) must follow.
+    /// Ends a stall, if there is one with this `id`. A [`take_turn`](Self::take_turn) must follow.
     pub fn end_stall(&mut self, id: u32) {
         if let Some(Stall::Holding(tid)) = self.stalls.remove(&id)
             && let Some(thread) = self.threads.get_mut(&tid)

@@ -1,8 +1,8 @@
 //! TCP: the table of a node's sockets and connections, and the routing of their segments.
 //!
 //! A connection within the node is like any other, but its segments arrive after the system call
-//! that caused them. Those for other nodes are made at the end of the step, so that the writes of a
-//! step and the acknowledgement share one segment.
+//! that caused them. Those for other nodes are made at the end of the turn, so that the writes of a
+//! turn and the acknowledgement share one segment.
 //!
 //! An [`Endpoint`] outlives its socket until its connection is closed, and exists before it while
 //! it waits for `accept`. A *route* is the pair of addresses and ports that identifies a
@@ -313,7 +313,7 @@ impl Tcp {
         }
     }
 
-    /// Makes and returns the segments for other nodes, at the end of a step.
+    /// Makes and returns the segments for other nodes, at the end of a turn.
     pub fn take_output(&mut self, now: LocalTime) -> Vec<(NodeId, Packet)> {
         self.now = self.now.max(now);
         while let Some(id) = self.changed_remote.pop_first() {

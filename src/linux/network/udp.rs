@@ -24,7 +24,7 @@ use super::message::{Envelope, QueuedMessage};
 use super::ports::{Binding, Ports, SocketId, choose};
 use crate::errno::{EADDRINUSE, ECONNREFUSED, Result, ensure};
 
-/// The number of datagrams that a node sends to others in one step. More are lost, as in the queue
+/// The number of datagrams that a node sends to others in one turn. More are lost, as in the queue
 /// of an interface.
 const OUTPUT_MAX: usize = 1_000;
 

@@ -37,7 +37,7 @@ pub(super) struct Interventions {
     commands: SortedMap<u32, Execution>,
     /// The last time at which a fault has killed a process, or its command has run.
     last_interference: Option<LocalTime>,
-    /// Whether a fault may have sent a deadly signal shortly before the last step.
+    /// Whether a fault may have sent a deadly signal shortly before the last turn.
     pub may_have_killed: bool,
 }
 
@@ -58,7 +58,7 @@ struct Execution {
 
 impl Interventions {
     /// Begins or ends the fault with the number `fault`. Returns its result, unless that is known
-    /// only after a later step or there is none. `launch` prepares the command of a fault.
+    /// only after a later turn or there is none. `launch` prepares the command of a fault.
     pub fn carry_out(
         &mut self,
         fault: u32,
@@ -185,7 +185,7 @@ impl Interventions {
         Some(InterventionResult::Executed(CommandEnd::GivenUp))
     }
 
-    /// Reports each stall that has caught a thread in the last step, with the thread's system call.
+    /// Reports each stall that has caught a thread in the last turn, with the thread's system call.
     /// The stall then stores the command line, so that it is reported only once.
     pub fn report_stalls(&mut self, kernel: &Kernel, ctx: &mut GuestContext<'_>) {
         for (&fault, stored) in self.stalls.iter_mut().filter(|(_, stored)| stored.is_none()) {
@@ -201,7 +201,7 @@ impl Interventions {
 
     /// Logs the output of the faults' commands, and reports their ends. That output is not the
     /// server's log, so it is not searched for roles or bugs.
-    pub fn after_step(&mut self, ctx: &mut GuestContext<'_>) {
+    pub fn after_turn(&mut self, ctx: &mut GuestContext<'_>) {
         for (&fault, Execution { command, lines, last_words }) in &mut self.commands {
             let output = command.take_output();
             let result = command.result();

@@ -26,14 +26,14 @@ impl Program {
     /// Writes a message to the program, and runs it.
     pub(super) fn deliver(&mut self, message: &Message, ctx: &mut Context<'_, Self>) {
         let id = self.shared.borrow_mut().next_message_id();
-        self.step(Some(&message.line(id)), ctx);
+        self.take_turn(Some(&message.line(id)), ctx);
     }
 
     /// Passes the request of a client to the program.
     pub(super) fn serve(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
         assert_eq!(self.stage.get(), Stage::Serving, "requests wait for the setup");
         if self.settings.protocol == Protocol::Service {
-            return self.step(Some(&operations::encode_request(&request)), ctx);
+            return self.take_turn(Some(&operations::encode_request(&request)), ctx);
         }
 
         let Request { token, operation, .. } = request;

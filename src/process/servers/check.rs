@@ -86,7 +86,7 @@ impl CheckCommand {
                 self.guest = guest;
                 self.guest.charge_to(TimeAccount::Clients);
                 self.guest.close_input();
-                return self.step(ctx);
+                return self.take_turn(ctx);
             }
             Err(StartError::Disk(error)) => error.to_string(),
             Err(StartError::Program(reason)) => reason,
@@ -95,8 +95,8 @@ impl CheckCommand {
     }
 
     /// Runs the command further. When it ends, replies if it has succeeded, and otherwise retries.
-    pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
-        let Some(Activity { end, .. }) = self.guest.step_command(ctx) else { return };
+    pub fn take_turn(&mut self, ctx: &mut GuestContext<'_>) {
+        let Some(Activity { end, .. }) = self.guest.command_turn(ctx) else { return };
         let Some(end) = end else { return };
 
         self.guest.blame_failed_test(ctx);

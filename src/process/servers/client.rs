@@ -129,7 +129,7 @@ impl ClientProgram {
             return;
         }
         self.guest.write_line(&body.to_string());
-        self.step(ctx);
+        self.take_turn(ctx);
     }
 
     /// Kills the command of an administrator.
@@ -150,11 +150,11 @@ impl ClientProgram {
         texts.map(|text| self.cluster.fill(text, ctx.id(), server)).collect()
     }
 
-    /// Starts a command that gets no input. `on_end` handles its exit, perhaps in a later step.
+    /// Starts a command that gets no input. `on_end` handles its exit, perhaps in a later turn.
     fn run_to_end(&mut self, line: &CommandLine, server: NodeId, ctx: &mut GuestContext<'_>) {
         if self.start(line, server, ctx) {
             self.guest.close_input();
-            self.step(ctx);
+            self.take_turn(ctx);
         }
     }
 
@@ -182,7 +182,7 @@ impl ClientProgram {
     }
 
     /// Runs the program further, and handles its result, its uncaught exceptions and its end.
-    pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
+    pub fn take_turn(&mut self, ctx: &mut GuestContext<'_>) {
         // The first line that is a result answers the pending operation.
         let is_command = self.is_running_command();
         let mut reply = None;
@@ -194,17 +194,17 @@ impl ClientProgram {
             reply = results::decode(operation, line);
             reply.is_some()
         };
-        let Some(step) = self.guest.step_client(ctx, take_result) else { return };
+        let Some(turn) = self.guest.client_turn(ctx, take_result) else { return };
 
         // The commands of administrators may fail.
         let is_client = ctx.id() < self.cluster.administrator;
         if is_client {
-            for exception in self.exceptions.read(&step, ctx.now()) {
+            for exception in self.exceptions.read(&turn, ctx.now()) {
                 ctx.machine().report(exception);
             }
         }
 
-        let Activity { end, is_set_up, .. } = step;
+        let Activity { end, is_set_up, .. } = turn;
         if let Some(reply) = reply {
             self.cluster.state.borrow_mut().has_result = true;
             let reply = reply.unwrap_or_else(|why| replies::report_malformed(&why, ctx.machine()));

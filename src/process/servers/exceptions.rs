@@ -38,12 +38,12 @@ pub(super) struct Exceptions {
 }
 
 impl Exceptions {
-    /// Reads a step that ends `now`, and returns the exceptions that it shows to be uncaught.
-    pub fn read(&mut self, step: &Activity, now: LocalTime) -> Vec<Incident> {
+    /// Reads a turn that ends `now`, and returns the exceptions that it shows to be uncaught.
+    pub fn read(&mut self, turn: &Activity, now: LocalTime) -> Vec<Incident> {
         // The interpreters exit with 1 after an uncaught exception in the main thread.
-        let has_failed = step.end == Some(ProgramEnd::Exit(1));
-        let mut texts = self.errors.read(&step.log, has_failed, now);
-        texts.extend(self.output.read(&step.lines, has_failed, now));
+        let has_failed = turn.end == Some(ProgramEnd::Exit(1));
+        let mut texts = self.errors.read(&turn.log, has_failed, now);
+        texts.extend(self.output.read(&turn.lines, has_failed, now));
         let incident = |text: &String| {
             Incident::new(IncidentKind::Exception, excerpt(text), excerpt(&masked(text, &[])))
         };
@@ -79,7 +79,7 @@ struct StreamReader {
 }
 
 impl StreamReader {
-    /// Reads the lines of one step, and returns the uncaught exceptions. `has_failed` says that the
+    /// Reads the lines of one turn, and returns the uncaught exceptions. `has_failed` says that the
     /// program has now exited with 1.
     fn read(&mut self, lines: &[String], has_failed: bool, now: LocalTime) -> Vec<String> {
         self.main_exception.take_if(|(at, _)| *at + EXIT_WITHIN < now);
@@ -99,7 +99,7 @@ impl StreamReader {
     }
 
     /// Advances by one line, and returns the exception if the line proves it uncaught. `previous`
-    /// is the line before it, but only within the same step, because a logger writes its message
+    /// is the line before it, but only within the same turn, because a logger writes its message
     /// and its traceback at once.
     fn read_line(&mut self, line: &str, previous: Option<&str>, now: LocalTime) -> Option<String> {
         let is_indented = line.starts_with(char::is_whitespace);

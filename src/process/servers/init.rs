@@ -73,8 +73,8 @@ impl Installer {
         }
     }
 
-    fn step(&mut self, ctx: &mut GuestContext<'_>) {
-        let Some(Activity { end, .. }) = self.guest.step_command(ctx) else { return };
+    fn take_turn(&mut self, ctx: &mut GuestContext<'_>) {
+        let Some(Activity { end, .. }) = self.guest.command_turn(ctx) else { return };
         match end {
             None => self.report(None),
             Some(end) => {
@@ -108,19 +108,19 @@ impl Node for Installer {
             Ok(Some(guest)) => {
                 self.guest = guest;
                 self.guest.close_input();
-                self.step(ctx);
+                self.take_turn(ctx);
             }
             done => self.stop(done.map(drop), ctx),
         }
     }
 
     fn on_timer(&mut self, _: Timer, ctx: &mut GuestContext<'_>) {
-        self.step(ctx);
+        self.take_turn(ctx);
     }
 
     fn on_disk(&mut self, ticket: DiskTicket, result: DiskResult, ctx: &mut GuestContext<'_>) {
         self.guest.on_synced(ticket, result);
-        self.step(ctx);
+        self.take_turn(ctx);
     }
 }
 

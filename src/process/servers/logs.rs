@@ -67,7 +67,7 @@ impl Log {
         }
     }
 
-    /// Reads the lines of one step, and makes their claims and coverage points. Returns the first
+    /// Reads the lines of one turn, and makes their claims and coverage points. Returns the first
     /// line that shows a bug, unless the scenario ignores it. `groups` has the names of the replica
     /// groups by id, and gains new ones.
     pub fn read(

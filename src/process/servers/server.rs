@@ -86,7 +86,7 @@ impl Server {
                 self.guest = guest;
                 self.silent_since = ctx.now();
                 self.cluster.note_start(self.id);
-                return self.step(ctx);
+                return self.take_turn(ctx);
             }
             Err(StartError::Disk(error)) => format!("its files cannot be read: {error}"),
             Err(StartError::Program(reason)) => reason,
@@ -96,13 +96,13 @@ impl Server {
     }
 
     /// Runs the server further, reads its log, and handles its end or its becoming ready.
-    pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
+    pub fn take_turn(&mut self, ctx: &mut GuestContext<'_>) {
         // Publish this server's clock, by which the restarts of the others are dated.
         self.cluster.state.borrow_mut().restarts.entry(self.id).or_default().now = ctx.now();
 
-        let Some(step) = self.guest.step_command(ctx) else { return };
-        let exceptions = self.exceptions.read(&step, ctx.now());
-        let Activity { lines, mut log, end, .. } = step;
+        let Some(turn) = self.guest.command_turn(ctx) else { return };
+        let exceptions = self.exceptions.read(&turn, ctx.now());
+        let Activity { lines, mut log, end, .. } = turn;
         log.extend(lines);
         self.read_log(&log, ctx);
 
@@ -163,7 +163,7 @@ impl Server {
 
     pub fn request_stop(&mut self, ctx: &mut GuestContext<'_>) {
         self.guest.request_stop();
-        self.step(ctx);
+        self.take_turn(ctx);
     }
 
     pub fn intervene(&mut self, fault: u32, order: InterventionOrder, ctx: &mut GuestContext<'_>) {
@@ -172,7 +172,7 @@ impl Server {
             self.cluster.launch(&CommandLine { run: run.to_owned(), environment }, self.id, ctx)
         };
         self.guest.intervene(fault, order, launch, ctx);
-        self.step(ctx);
+        self.take_turn(ctx);
     }
 
     fn shows_readiness(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Ties a [`Lesson`] to a run: each caption to its events, and each label to what it names.
 //!
-//! A lesson is a scenario's hand-written commentary on its run. Each of its *steps* has a caption,
-//! and patterns for the events that the caption is about.
+//! A lesson is a scenario's hand-written commentary on its run. Each of its captions has patterns
+//! for the events that it is about.
 
 use std::cell::RefCell;
 

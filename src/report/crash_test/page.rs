@@ -1,7 +1,7 @@
 //! The page of a crash test: one HTML file in the style of the other pages. It needs no script.
 
 use elara_crash_test::report::{Covered, CrashReport, FailureGroup};
-use elara_diagnosis::finding::ShownStep;
+use elara_diagnosis::finding::ShownOperation;
 
 use crate::crash_test::{check_output, conditions, finding, known, safe, sentences, subject};
 use crate::page::STYLE;
@@ -106,20 +106,20 @@ fn mistake(group: &FailureGroup) -> String {
          <p class=\"command\"><span>Run it again</span><code>{}</code></p>\n\
          </section>\n",
         capitalized(&group.summary()),
-        steps(&group.finding.steps),
+        operations(&group.finding.operations),
         escaped(&group.replay)
     )
 }
 
-/// The steps up to the power failure, with a mark where some are left out.
-fn steps(steps: &[ShownStep]) -> String {
+/// The operations up to the power failure, with a mark where some are left out.
+fn operations(operations: &[ShownOperation]) -> String {
     let row = |class: &str, number: &str, text: &str| {
         format!("<li class=\"{class}\"><small>{number}</small><span>{text}</span></li>\n")
     };
 
     let mut rows = String::new();
     let mut previous = 0;
-    for ShownStep { number, clause, is_lost, follows_missing_sync } in steps {
+    for ShownOperation { number, clause, is_lost, follows_missing_sync } in operations {
         if *number != previous + 1 {
             rows += &row("gap", "⋮", "");
         }

@@ -2,9 +2,8 @@
 //!
 //! Time runs to the right at a constant scale, because the reader must see how long things took.
 //!
-//! A *lane* is the row of one node. A node has a role in each of its *groups* (replicated logs),
-//! and clients form groups too. The first argument of `Legend::explain` is the symbol's position in
-//! the legend.
+//! A *lane* is the row of one node. The first argument of `Legend::explain` is the symbol's
+//! position in the legend.
 
 use elara_base::claim::Role;
 

@@ -11,7 +11,7 @@ use elara_base::system::SwarmKind;
 use elara_base::trace::FaultKind;
 use elara_base::words::join_list;
 use elara_scenario::Scenario;
-use elara_simulation::client::strategy::StepStrategy;
+use elara_simulation::steps::strategy::StepStrategy;
 use elara_simulation::world::nemesis::Nemesis;
 use elara_simulation::world::nemesis::swarm::{AllowedFaults, StepFaults, stream_of};
 

@@ -14,8 +14,8 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::{Probability, Stream};
 use elara_base::system::{OptionKind, OptionValue};
 use elara_scenario::{Scenario, duration_text};
-use elara_simulation::client::strategy::StepStrategy;
 use elara_simulation::client::workload::Routing;
+use elara_simulation::steps::strategy::StepStrategy;
 use elara_simulation::world::nemesis::swarm::stream_of;
 
 use crate::experiment::environment::{draw_eager_clients, draw_operation_mix};

@@ -1,13 +1,12 @@
-//! Explains why a listed step cannot happen, and what could happen instead. A *step* is one event
-//! that a scenario prescribes, such as the delivery of a message or the firing of a timer.
+//! Explains why a listed step cannot happen, and what could happen instead.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::join_list;
 
-use crate::client::step::{MessageGroup, MessageName, Step};
 use crate::panics::run_node_code;
 use crate::steps::messages::HeldMessage;
+use crate::steps::plan::{MessageClass, MessageName, Step};
 use crate::steps::stepper::Stepper;
 
 /// The most messages in flight that an explanation names.
@@ -28,9 +27,9 @@ impl Stepper<'_> {
     fn why_impossible(&mut self, step: &Step) -> String {
         match *step {
             Step::Deliver(MessageName { from, to, kind, .. }) => {
-                self.missing_message(MessageGroup { from, to, kind })
+                self.missing_message(MessageClass { from, to, kind })
             }
-            Step::Lose(Some(group)) => self.missing_message(group),
+            Step::Lose(Some(class)) => self.missing_message(class),
             Step::Timer { node, ref name, .. } => {
                 let timers: Vec<_> = self.timers_of(node).collect();
                 let names =
@@ -76,7 +75,7 @@ impl Stepper<'_> {
     }
 
     /// Reports that a message is not in flight, and lists those that are, the most similar first.
-    fn missing_message(&self, MessageGroup { from, to, kind }: MessageGroup) -> String {
+    fn missing_message(&self, MessageClass { from, to, kind }: MessageClass) -> String {
         let mut in_flight: Vec<&HeldMessage> = self.messages.all.iter().rev().collect();
         in_flight.retain(|message| message.can_arrive() && !message.has_arrived);
         in_flight.sort_by_key(|message| (message.to != to, message.from != from));

@@ -1,5 +1,4 @@
-//! The messages between the nodes of a stepped run: a run in which a list or a scheduler chooses
-//! each delivery, timeout and request as one *step*.
+//! The messages between the nodes of a stepped run.
 //!
 //! All of them are kept until the last step, because any may still arrive, or arrive again. On an
 //! ordered link, only the oldest can arrive, and only once.
@@ -8,9 +7,9 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::LossReason;
 
-use crate::client::step::{MessageGroup, MessageName, Step};
 use crate::packets::{Packet, PacketContent};
 use crate::panics::run_node_code;
+use crate::steps::plan::{MessageClass, MessageName, Step};
 use crate::steps::stepper::Stepper;
 use crate::{NO_CAUSE, QueuedEvent};
 
@@ -44,9 +43,9 @@ impl HeldMessage {
     }
 
     /// Whether it is in flight, and among the messages of a `lose` step.
-    fn is_lost_with(&self, group: Option<MessageGroup>) -> bool {
+    fn is_lost_with(&self, class: Option<MessageClass>) -> bool {
         let Self { from, to, kind, has_arrived, .. } = *self;
-        let is_named = group.is_none_or(|group| group == MessageGroup { from, to, kind });
+        let is_named = class.is_none_or(|class| class == MessageClass { from, to, kind });
         is_named && self.can_arrive() && !has_arrived
     }
 
@@ -162,15 +161,15 @@ impl Stepper<'_> {
         true
     }
 
-    /// Loses the messages in flight that have the sender, receiver and kind of `group`, or all of
+    /// Loses the messages in flight that have the sender, receiver and kind of `class`, or all of
     /// them for `None`. Returns false if the step cannot happen.
-    pub fn lose(&mut self, group: Option<MessageGroup>) -> bool {
-        let has_any = self.messages.all.iter().any(|message| message.is_lost_with(group));
-        if (group.is_some() && !has_any) || !self.record(Step::Lose(group)) {
+    pub fn lose(&mut self, class: Option<MessageClass>) -> bool {
+        let has_any = self.messages.all.iter().any(|message| message.is_lost_with(class));
+        if (class.is_some() && !has_any) || !self.record(Step::Lose(class)) {
             return false;
         }
 
-        for message in self.messages.all.iter_mut().filter(|message| message.is_lost_with(group)) {
+        for message in self.messages.all.iter_mut().filter(|message| message.is_lost_with(class)) {
             let packet = message.packet.take().expect("it is in flight");
             let key = self.simulation.packets.insert(packet);
             self.simulation.drop_at_receiver(key, LossReason::Loss);

@@ -1,6 +1,5 @@
-//! The scheduler of stepped runs, with its two searches. In such a run, no message arrives, no
-//! timer fires and no client acts until the scheduler chooses that as the next *step*. The *budget*
-//! is the number of steps that it may still take.
+//! The scheduler of stepped runs, with its two searches. The *budget* is the number of steps that
+//! it may still take.
 //!
 //! - [`leader_churn`] runs one short term after another. It finds the bugs that need several
 //!   leaders in a row.
@@ -27,13 +26,13 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::system::AtMost;
 
-use crate::client::step::Step;
-use crate::client::strategy::{Percent, StepStrategy};
 use crate::steps::messages::MessageId;
+use crate::steps::plan::Step;
 use crate::steps::scheduler::restarts::HandlerCounts;
 use crate::steps::scheduler::time::FREE_TICKS;
 use crate::steps::scheduler::traffic::Traffic;
 use crate::steps::stepper::Stepper;
+use crate::steps::strategy::{Percent, StepStrategy};
 use crate::steps::timers::SILENT_TICKS_MAX;
 use crate::world::nemesis::swarm::stream_of;
 
@@ -81,7 +80,7 @@ struct Scheduler<'a, 'b> {
     /// Those of them that have actions.
     actors: Vec<NodeId>,
     /// The nodes that can reach each other now.
-    group: Vec<NodeId>,
+    side: Vec<NodeId>,
     leader: NodeId,
     former_leader: NodeId,
     /// A node whose restart has ended the term. It is the next candidate.
@@ -145,7 +144,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             longest_silence: 0,
             free_ticks: FREE_TICKS,
             actors,
-            group: participants.clone(),
+            side: participants.clone(),
             leader,
             former_leader: leader,
             restarted: None,
@@ -294,14 +293,14 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             None
         };
 
-        let mut group = self.participants.clone();
-        self.random.shuffle(&mut group);
-        group.sort_by_key(|&other| other != node);
+        let mut side = self.participants.clone();
+        self.random.shuffle(&mut side);
+        side.sort_by_key(|&other| other != node);
         match size {
-            Some(size) => group.truncate(size),
-            None => group = self.first_quorum(group, quorum),
+            Some(size) => side.truncate(size),
+            None => side = self.first_quorum(side, quorum),
         }
-        self.set_partition(group);
+        self.set_partition(side);
     }
 
     /// Lets the whole cluster work until an update succeeds. Faults on empty logs test little.
@@ -319,14 +318,14 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             if clients.iter().all(|slot| !slot.client.awaits_reply())
                 || self.chance(CONCURRENT_REQUEST)
             {
-                let node = if self.chance(TO_LEADER) { self.leader } else { self.any_of_group() };
+                let node = if self.chance(TO_LEADER) { self.leader } else { self.any_of_side() };
                 self.request(node);
             }
 
-            self.deliver_within_group();
-            for _ in 0..self.group.len() {
+            self.deliver_within_side();
+            for _ in 0..self.side.len() {
                 self.fire_earliest_timer();
-                self.deliver_within_group();
+                self.deliver_within_side();
             }
         }
         self.strategy = strategy;
@@ -370,7 +369,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     }
 
     /// A random one of the nodes that can reach each other now.
-    fn any_of_group(&mut self) -> NodeId {
-        *self.random.pick(&self.group).expect("a group has a node")
+    fn any_of_side(&mut self) -> NodeId {
+        *self.random.pick(&self.side).expect("a group has a node")
     }
 }

@@ -1,5 +1,4 @@
-//! Carries out steps. A *step* is one event that a scenario's list or the scheduler chooses, such
-//! as the delivery of a message, a timeout, a request or a restart.
+//! Carries out steps.
 //!
 //! [`Stepper::hold_step_events`] is the main difference between stepped and timed runs. The
 //! network, the timers and the clients queue their events as always, and it takes them out again.
@@ -17,9 +16,9 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::Stage;
 
 use crate::client::Client;
-use crate::client::step::{PlayedStep, SYNC_WORK, Step};
 use crate::packets::PacketContent;
 use crate::steps::messages::HeldMessages;
+use crate::steps::plan::{PlayedStep, SYNC_WORK, Step};
 use crate::steps::work::PendingWork;
 use crate::world::fault::{ConcreteFault, PowerFailure, Target};
 use crate::{NO_CAUSE, QueuedEvent, Simulation};
@@ -146,7 +145,7 @@ impl<'a> Stepper<'a> {
         let has_happened = match step {
             Step::Deliver(delivery) => self.deliver(delivery),
             Step::Timer { node, name, times } => self.fire(node, &name, times),
-            Step::Lose(group) => self.lose(group),
+            Step::Lose(class) => self.lose(class),
             Step::Reconnect(ends) => self.reconnect(ends),
             Step::Request { .. } | Step::Retry { .. } | Step::Reconfigure { .. } => {
                 self.request(step)

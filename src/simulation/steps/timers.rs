@@ -1,5 +1,5 @@
-//! The timers of a stepped run, in which a list or a scheduler chooses each event as one *step*. A
-//! timer stays set, also beyond its deadline, until a step fires it or its node cancels it.
+//! The timers of a stepped run. A timer stays set, also beyond its deadline, until a step fires it
+//! or its node cancels it.
 //!
 //! **Invariant:** a node's timers fire in the order of their deadlines. A step that names a later
 //! timer lets the time pass until that one is due, and the earlier ones fire first, as after a
@@ -11,8 +11,8 @@ use elara_base::node::timers::TimerKey;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 
-use crate::client::step::{Firings, Step, first_word};
 use crate::panics::run_node_code;
+use crate::steps::plan::{Firings, Step, first_word};
 use crate::steps::stepper::Stepper;
 use crate::{QueuedEvent, Simulation};
 

@@ -12,7 +12,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 
 use crate::QueuedEvent;
-use crate::client::step::{SYNC_WORK, Step, first_word};
+use crate::steps::plan::{SYNC_WORK, Step, first_word};
 use crate::steps::stepper::Stepper;
 
 /// One kind of work of one node.

@@ -1,4 +1,4 @@
-//! The commands in the logs of txn-kv, and the steps of a client's request.
+//! The commands in the logs of txn-kv, and the accesses of a client's request.
 
 use elara_base::history::{Operation, Value, functions};
 use elara_base::primitives::ids::{Generation, GroupId, RequestId};
@@ -22,20 +22,20 @@ impl_encodable!(struct TransactionId { began, number });
 
 /// One read or one change, as a part of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct TransactionStep {
+pub struct Access {
     /// Its index in the client's request.
     pub index: u64,
     /// The key, with its point: see [`ownership`](crate::txn_kv::ownership).
     pub key: RoutedKey,
     /// The change; `None` for a read.
     pub change: Option<Change>,
-    /// The epoch of the key's range, as the coordinator knows it. The group refuses the step if the
-    /// range has another one.
+    /// The epoch of the key's range, as the coordinator knows it. The group refuses the access if
+    /// the range has another one.
     pub epoch: Generation,
 }
-impl_encodable!(struct TransactionStep { index, key, change, epoch });
+impl_encodable!(struct Access { index, key, change, epoch });
 
-impl TransactionStep {
+impl Access {
     /// The point of its key.
     pub(super) const fn point(&self) -> u64 {
         let (point, _) = self.key;
@@ -56,7 +56,7 @@ pub type RoutedKey = (u64, Value);
 /// A version of a value.
 pub type Row = ((RoutedKey, HybridTime), Option<Value>);
 
-/// The results of steps, by index.
+/// The results of accesses, by index.
 pub type Results = Vec<(u64, Value)>;
 
 /// A command in the log of a group.
@@ -67,14 +67,14 @@ pub enum TxnCommand {
         /// The time.
         at: HybridTime,
         /// The reads.
-        steps: Vec<TransactionStep>,
+        accesses: Vec<Access>,
     },
     /// The first phase of a transaction: can this group commit it?
     Prepare {
         /// The transaction.
         transaction: TransactionId,
         /// The part of this group.
-        steps: Vec<TransactionStep>,
+        accesses: Vec<Access>,
         /// All groups that have a part. The decision will be in the log of the first.
         participants: Vec<GroupId>,
     },
@@ -134,12 +134,12 @@ pub enum TxnCommand {
         /// The transaction.
         transaction: TransactionId,
         /// The part of this group.
-        steps: Vec<TransactionStep>,
+        accesses: Vec<Access>,
     },
 }
 impl_encodable!(enum TxnCommand {
-    0 Read { at, steps }
-    1 Prepare { transaction, steps, participants }
+    0 Read { at, accesses }
+    1 Prepare { transaction, accesses, participants }
     2 Decide { transaction, commit, request }
     3 Finish { transaction, commit }
     4 Place { groups, after }
@@ -147,7 +147,7 @@ impl_encodable!(enum TxnCommand {
     6 Adopt { range, rows, floor }
     7 Released { range }
     8 Split { at }
-    9 Execute { transaction, steps }
+    9 Execute { transaction, accesses }
 });
 
 impl Command for TxnCommand {
@@ -205,9 +205,9 @@ fn as_list(value: &Value) -> Option<&[Value]> {
     }
 }
 
-/// The value in the reply to a client, from the results of its steps in order.
+/// The value in the reply to a client, from the results of its accesses in order.
 pub fn reply_value(operation: &Operation, results: impl Iterator<Item = Value>) -> Value {
-    // An operation on a single key has one step, and so one result.
+    // An operation on a single key has one access, and so one result.
     let Value::List(arguments) = &operation.value else {
         return results.last().unwrap_or_default();
     };

@@ -134,9 +134,9 @@ impl TxnKv {
             // The timestamp can still be in the future only if the commit wait is switched off.
             if at.time() > earliest
                 && let Some(transaction) = self.transactions.get(&id)
-                && let Some(step) = transaction.steps.values().flatten().next()
+                && let Some(access) = transaction.accesses.values().flatten().next()
             {
-                let key = step.client_key();
+                let key = access.client_key();
                 let earliest = HybridTime::at(earliest);
                 ctx.note(|| {
                     let text =
@@ -241,8 +241,9 @@ impl TxnKv {
         for state in led_groups.filter_map(|group| group.state()) {
             for (id, participants) in state.prepared_before(cutoff) {
                 if !self.transactions.contains_key(&id) {
-                    let steps = participants.iter().map(|group| (*group, Vec::new())).collect();
-                    let transaction = Transaction::new(None, steps, Phase::Decide(None), deadline);
+                    let accesses = participants.iter().map(|group| (*group, Vec::new())).collect();
+                    let transaction =
+                        Transaction::new(None, accesses, Phase::Decide(None), deadline);
                     abandoned.push((id, transaction));
                 }
             }

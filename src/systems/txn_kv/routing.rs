@@ -8,7 +8,7 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::{Generation, GroupId};
 use elara_base::primitives::sorted::SortedMap;
 
-use crate::txn_kv::command::{TransactionStep, reads_and_changes};
+use crate::txn_kv::command::{Access, reads_and_changes};
 use crate::txn_kv::ownership::{Partitioning, point_in_order};
 use crate::txn_kv::transaction::Phase;
 use crate::txn_kv::{Ctx, TxnKv};
@@ -49,7 +49,7 @@ impl TxnKv {
         &self,
         operation: &Operation,
         ctx: &mut Ctx<'_>,
-    ) -> Result<(Phase, SortedMap<GroupId, Vec<TransactionStep>>), Reply> {
+    ) -> Result<(Phase, SortedMap<GroupId, Vec<Access>>), Reply> {
         const MALFORMED: Reply = Reply::Fail("malformed operation");
         const NO_OWNER: Reply = Reply::Refused("a partition is not there yet");
 
@@ -58,39 +58,39 @@ impl TxnKv {
             let groups = self.groups_of(&operation.value).ok_or(MALFORMED)?;
             let table = self.groups[0].state().and_then(|state| state.ownership.table.as_ref());
             let after = table.map_or(Generation(0), |table| table.epoch);
-            let steps = [(GroupId(0), Vec::new())].into_iter().collect();
-            return Ok((Phase::Place { groups, after }, steps));
+            let accesses = [(GroupId(0), Vec::new())].into_iter().collect();
+            return Ok((Phase::Place { groups, after }, accesses));
         }
 
-        let accesses = reads_and_changes(operation).ok_or(MALFORMED)?;
-        if accesses.is_empty() {
+        let requested = reads_and_changes(operation).ok_or(MALFORMED)?;
+        if requested.is_empty() {
             return Err(MALFORMED);
         }
-        let is_read_only = accesses.iter().all(|(_, change)| change.is_none());
+        let is_read_only = requested.iter().all(|(_, change)| change.is_none());
 
-        let mut steps: SortedMap<GroupId, Vec<TransactionStep>> = SortedMap::new();
-        for (index, (key, change)) in (0..).zip(accesses) {
+        let mut accesses: SortedMap<GroupId, Vec<Access>> = SortedMap::new();
+        for (index, (key, change)) in (0..).zip(requested) {
             let point = self.point_of(&key, ctx).ok_or(NO_OWNER)?;
             let (epoch, group) = self.owner_of(point).ok_or(NO_OWNER)?;
-            let step = TransactionStep { index, key: (point, key), change, epoch };
-            steps.entry(group).or_default().push(step);
+            let access = Access { index, key: (point, key), change, epoch };
+            accesses.entry(group).or_default().push(access);
         }
 
         let phase = if is_read_only { Phase::Read } else { (self.parts.first_phase)() };
-        Ok((phase, steps))
+        Ok((phase, accesses))
     }
 
     /// A note if a read of neighbouring keys needs several groups, because an ablation has replaced
     /// the configured ranges by hashing.
     pub(super) fn note_on_scattered_read(
         &self,
-        steps: &SortedMap<GroupId, Vec<TransactionStep>>,
+        accesses: &SortedMap<GroupId, Vec<Access>>,
     ) -> Option<Note> {
-        if self.partitioning() == self.settings.partitioning || steps.len() == 1 {
+        if self.partitioning() == self.settings.partitioning || accesses.len() == 1 {
             return None;
         }
 
-        let keys = steps.values().flatten().map(|step| step.client_key().as_int());
+        let keys = accesses.values().flatten().map(|access| access.client_key().as_int());
         let mut keys: Vec<i64> = keys.collect::<Option<_>>()?;
         keys.sort_unstable();
         let are_neighbours = keys.windows(2).all(|pair| pair[0].abs_diff(pair[1]) == 1);
@@ -101,7 +101,7 @@ impl TxnKv {
         let first = keys.first()?;
         let last = keys.last()?;
         let note =
-            Note::from(format!("asks {} groups for the keys {first} to {last}", steps.len()));
+            Note::from(format!("asks {} groups for the keys {first} to {last}", accesses.len()));
         Some(note.contradicted_by("these keys are neighbours: only their hashes are far apart"))
     }
 }

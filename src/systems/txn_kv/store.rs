@@ -4,8 +4,7 @@
 //! Only the group's log changes this state, so all replicas are equal, and a new leader knows all
 //! prepared transactions and their locks. Reads go through the log too. So every later leader knows
 //! the timestamp of the latest read, and commits nothing before it.
-//!
-//! A *step* is one read or change of a transaction. A key's *point* is its position in the key
+//! A key's *point* is its position in the key
 //! space, and a group owns ranges of points: see `ownership.rs`.
 
 mod contents;
@@ -32,7 +31,7 @@ use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::group::GroupState;
 use crate::txn_kv::Parts;
-use crate::txn_kv::command::{Results, RoutedKey, TransactionId, TransactionStep, TxnCommand};
+use crate::txn_kv::command::{Access, Results, RoutedKey, TransactionId, TxnCommand};
 use crate::txn_kv::ownership::{GroupRanges, ReleasedRange};
 
 /// How long old versions and the ids of finished transactions are kept.
@@ -130,17 +129,17 @@ impl Store {
         self.values.versions.keys().map(|((point, _), _)| *point).collect()
     }
 
-    /// Whether this group serves the keys of all steps, in the epochs that they name.
-    fn serves(&self, steps: &[TransactionStep], machine: &mut Machine<'_>) -> bool {
-        let range_of = |step: &TransactionStep| self.ownership.owned.find(step.point());
-        if !steps.iter().all(|step| (self.parts.serves)(range_of(step), step.epoch)) {
+    /// Whether this group serves the keys of all accesses, in the epochs that they name.
+    fn serves(&self, accesses: &[Access], machine: &mut Machine<'_>) -> bool {
+        let range_of = |access: &Access| self.ownership.owned.find(access.point());
+        if !accesses.iter().all(|access| (self.parts.serves)(range_of(access), access.epoch)) {
             return false;
         }
 
         // Only an ablation serves a key that the group does not own.
-        for step in steps.iter().filter(|step| range_of(step).is_none()) {
+        for access in accesses.iter().filter(|access| range_of(access).is_none()) {
             let group = machine.group();
-            let key = step.client_key();
+            let key = access.client_key();
             note(machine, key, || {
                 Note::from(format!("serves key {key} in {group}"))
                     .contradicted_by(format!("{group} has given this key to another group"))
@@ -161,17 +160,17 @@ impl Store {
             .map(|(id, prepared)| (*id, &prepared.participants[..]))
     }
 
-    /// Reads the keys of these steps in the snapshot at the time `at`.
+    /// Reads the keys of these accesses in the snapshot at the time `at`.
     fn read(
         &mut self,
         at: HybridTime,
-        steps: &[TransactionStep],
+        accesses: &[Access],
         machine: &mut Machine<'_>,
     ) -> CommandResult {
         if at < self.clock.last().minus(RETENTION) {
             return TOO_OLD;
         }
-        if !self.serves(steps, machine) {
+        if !self.serves(accesses, machine) {
             return MOVED;
         }
 
@@ -180,15 +179,16 @@ impl Store {
         self.clock.observe(at);
         let may_change_snapshot = |prepared: &Prepared| {
             prepared.earliest_commit <= at
-                && steps.iter().any(|step| prepared.writes.contains_key(&step.key))
+                && accesses.iter().any(|access| prepared.writes.contains_key(&access.key))
         };
         if self.transactions.prepared.values().any(may_change_snapshot) {
             return CommandResult::InDoubt;
         }
 
         let snapshot = (self.parts.read_at)(at);
-        self.note_read(steps, at, snapshot, machine);
-        let results = steps.iter().map(|step| (step.index, self.value_at(&step.key, snapshot)));
+        self.note_read(accesses, at, snapshot, machine);
+        let results =
+            accesses.iter().map(|access| (access.index, self.value_at(&access.key, snapshot)));
         CommandResult::Values(results.collect())
     }
 
@@ -202,19 +202,19 @@ impl Store {
     /// value that is too new.
     fn note_read(
         &self,
-        steps: &[TransactionStep],
+        accesses: &[Access],
         at: HybridTime,
         snapshot: HybridTime,
         machine: &mut Machine<'_>,
     ) {
-        let value_of = |step: &TransactionStep| self.value_at(&step.key, snapshot);
+        let value_of = |access: &Access| self.value_at(&access.key, snapshot);
 
         if snapshot != at
-            && let Some(step) =
-                steps.iter().find(|step| value_of(step) != self.value_at(&step.key, at))
+            && let Some(access) =
+                accesses.iter().find(|access| value_of(access) != self.value_at(&access.key, at))
         {
-            let key = step.client_key();
-            let value = value_of(step);
+            let key = access.client_key();
+            let value = value_of(access);
             note(machine, key, || {
                 let contradicted_by = format!("this value is newer than the read's timestamp {at}");
                 Note::from(format!("reads {value} from key {key}")).contradicted_by(contradicted_by)
@@ -222,9 +222,10 @@ impl Store {
         }
 
         machine.note(|| {
-            let found = steps.iter().map(|step| (step.client_key().clone(), value_of(step)));
-            let label = match steps {
-                [step] => self.version_label(step.point(), at),
+            let found =
+                accesses.iter().map(|access| (access.client_key().clone(), value_of(access)));
+            let label = match accesses {
+                [access] => self.version_label(access.point(), at),
                 _ => at.to_string(),
             };
             Note::from(format!("reads its keys as of {at}"))
@@ -235,29 +236,29 @@ impl Store {
     /// Locks the keys of a transaction, and computes its writes.
     fn lock_and_execute(
         &self,
-        steps: &[TransactionStep],
+        accesses: &[Access],
         participants: &[GroupId],
         machine: &mut Machine<'_>,
     ) -> Result<Prepared, CommandResult> {
-        if !self.serves(steps, machine) {
+        if !self.serves(accesses, machine) {
             return Err(MOVED);
         }
         let is_locked =
             |key| self.transactions.prepared.values().any(|prepared| prepared.locked.contains(key));
-        if steps.iter().any(|step| is_locked(&step.key)) {
+        if accesses.iter().any(|access| is_locked(&access.key)) {
             return Err(LOCKED);
         }
 
         let mut prepared = Prepared {
             earliest_commit: HybridTime::default(),
-            locked: steps.iter().map(|step| step.key.clone()).collect(),
+            locked: accesses.iter().map(|access| access.key.clone()).collect(),
             writes: SortedMap::new(),
             results: Results::new(),
             participants: participants.to_vec(),
         };
 
-        for TransactionStep { index, key, change, .. } in steps {
-            // A step sees the writes of the earlier steps of its transaction.
+        for Access { index, key, change, .. } in accesses {
+            // An access sees the writes of the earlier accesses of its transaction.
             let newest = || self.value_at(key, HybridTime::MAX);
             let current = prepared.writes.get(key).cloned().unwrap_or_else(newest);
             let result = match change {
@@ -279,7 +280,7 @@ impl Store {
     fn prepare(
         &mut self,
         id: TransactionId,
-        steps: &[TransactionStep],
+        accesses: &[Access],
         participants: &[GroupId],
         machine: &mut Machine<'_>,
     ) -> CommandResult {
@@ -291,7 +292,7 @@ impl Store {
             return ALREADY_FINISHED;
         }
 
-        let prepared = self.lock_and_execute(steps, participants, machine);
+        let prepared = self.lock_and_execute(accesses, participants, machine);
         let vote = if prepared.is_ok() { CommitVote::Yes } else { CommitVote::No };
         let participant = u64::from(machine.group().0);
         machine.claim(Agreement::Voted { transaction: id.number, participant, vote });
@@ -385,7 +386,8 @@ impl Store {
         CommandResult::Done
     }
 
-    /// Executes a step of a move or a split, and deletes the values that are no longer needed here.
+    /// Executes a phase of a move or a split, and deletes the values that are no longer needed
+    /// here.
     fn change_ownership(&mut self, command: &TxnCommand, machine: &mut Machine<'_>) {
         match command {
             TxnCommand::Release { first, to } => self.ownership.release(*first, *to),
@@ -440,9 +442,9 @@ impl GroupState for Store {
         machine: &mut Machine<'_>,
     ) -> (CommandResult, Option<RequestId>) {
         let answer = match command {
-            TxnCommand::Read { at, steps } => self.read(*at, steps, machine),
-            TxnCommand::Prepare { transaction, steps, participants } => {
-                self.prepare(*transaction, steps, participants, machine)
+            TxnCommand::Read { at, accesses } => self.read(*at, accesses, machine),
+            TxnCommand::Prepare { transaction, accesses, participants } => {
+                self.prepare(*transaction, accesses, participants, machine)
             }
             TxnCommand::Decide { transaction, commit, request } => {
                 return self.decide(*transaction, *commit, *request, machine);
@@ -451,8 +453,8 @@ impl GroupState for Store {
                 self.finish(*transaction, *commit, machine);
                 CommandResult::Done
             }
-            TxnCommand::Execute { transaction, steps } => {
-                self.execute_at_once(*transaction, steps, machine)
+            TxnCommand::Execute { transaction, accesses } => {
+                self.execute_at_once(*transaction, accesses, machine)
             }
             TxnCommand::Place { groups, after } => self.place(groups, *after, machine),
             _ => {

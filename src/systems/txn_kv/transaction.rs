@@ -22,7 +22,7 @@ use elara_base::primitives::time::LocalTime;
 use elara_patterns::hybrid_clock::HybridTime;
 use elara_patterns::two_phase_commit::Coordinator;
 
-use crate::txn_kv::command::{Results, TransactionId, TransactionStep, TxnCommand};
+use crate::txn_kv::command::{Access, Results, TransactionId, TxnCommand};
 
 /// The phase of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,8 +56,8 @@ pub struct Transaction {
     /// The client that waits; `None` if it has its answer, or if another node began the
     /// transaction.
     pub client: Option<Request>,
-    /// The steps, by the group that has their keys.
-    pub steps: SortedMap<GroupId, Vec<TransactionStep>>,
+    /// The accesses, by the group that has their keys.
+    pub accesses: SortedMap<GroupId, Vec<Access>>,
     /// Its phase.
     pub phase: Phase,
     /// The coordinator's side of two-phase commit: it knows the groups that have not yet responded
@@ -76,13 +76,13 @@ impl Transaction {
     #[must_use]
     pub fn new(
         client: Option<Request>,
-        steps: SortedMap<GroupId, Vec<TransactionStep>>,
+        accesses: SortedMap<GroupId, Vec<Access>>,
         phase: Phase,
         deadline: LocalTime,
     ) -> Self {
         let mut transaction = Self {
             client,
-            steps,
+            accesses,
             phase: phase.clone(),
             coordinator: Coordinator::new([]),
             results: SortedMap::new(),
@@ -95,12 +95,12 @@ impl Transaction {
 
     /// Begins the next phase, without any answers.
     pub fn enter(&mut self, phase: Phase) {
-        let groups = self.steps.keys().copied();
+        let groups = self.accesses.keys().copied();
         // The first group has the decision, so it finishes a commit after the others.
         self.coordinator = match phase {
             Phase::Decide(_) => Coordinator::new(groups.take(1)),
             Phase::CommitWait => Coordinator::new([]),
-            Phase::Finish(Some(_)) if self.steps.len() > 1 => Coordinator::new(groups.skip(1)),
+            Phase::Finish(Some(_)) if self.accesses.len() > 1 => Coordinator::new(groups.skip(1)),
             Phase::Read
             | Phase::Prepare
             | Phase::Execute
@@ -114,7 +114,7 @@ impl Transaction {
     /// all others. Call this when all awaited groups have finished; `last` responded last. Returns
     /// whether the decider must still finish.
     pub fn advance_to_decider(&mut self, last: GroupId) -> bool {
-        let decider = self.steps.keys().next().copied();
+        let decider = self.accesses.keys().next().copied();
         let is_decider_left = matches!(self.phase, Phase::Finish(Some(_))) && decider != Some(last);
         self.coordinator = Coordinator::new(decider);
         is_decider_left
@@ -136,7 +136,7 @@ impl Transaction {
 
         let has_responded =
             |group: &&GroupId| self.coordinator.missing().all(|missing| missing != *group);
-        let done = self.steps.keys().find(has_responded)?;
+        let done = self.accesses.keys().find(has_responded)?;
         let missing = self.coordinator.missing().next()?;
         let note =
             Note::from(format!("gives up a transaction whose part in {missing} is not confirmed"));
@@ -146,14 +146,14 @@ impl Transaction {
     /// The command for a group in this phase. It is idempotent.
     #[must_use]
     pub fn command_for(&self, transaction: TransactionId, group: GroupId) -> TxnCommand {
-        let steps = || self.steps.get(&group).cloned().unwrap_or_default();
+        let accesses = || self.accesses.get(&group).cloned().unwrap_or_default();
         match &self.phase {
-            Phase::Read => TxnCommand::Read { at: transaction.began, steps: steps() },
+            Phase::Read => TxnCommand::Read { at: transaction.began, accesses: accesses() },
             Phase::Prepare => {
-                let participants = self.steps.keys().copied().collect();
-                TxnCommand::Prepare { transaction, steps: steps(), participants }
+                let participants = self.accesses.keys().copied().collect();
+                TxnCommand::Prepare { transaction, accesses: accesses(), participants }
             }
-            Phase::Execute => TxnCommand::Execute { transaction, steps: steps() },
+            Phase::Execute => TxnCommand::Execute { transaction, accesses: accesses() },
             Phase::Decide(commit) => TxnCommand::Decide {
                 transaction,
                 commit: *commit,

@@ -38,7 +38,7 @@ impl TxnKv {
 
 /// The phase of a transaction, in words.
 fn progress(transaction: &Transaction) -> String {
-    let groups = transaction.steps.len();
+    let groups = transaction.accesses.len();
     let answered = groups - transaction.coordinator.missing().count();
     match transaction.phase {
         Phase::Read => format!("reading: {answered} of {groups} answers"),

@@ -11,15 +11,15 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-/// A node that stays in one step for this much real time is stuck.
-pub(crate) const STEP_TIME_MAX: Duration = Duration::from_secs(15);
+/// A node that stays in one turn for this much real time is stuck.
+pub(crate) const TURN_TIME_MAX: Duration = Duration::from_secs(15);
 /// The number of checks in that time. We count checks, so that an hour in a debugger is only one.
 const CHECKS_MAX: u32 = 15;
 
 const STUCK: &str = "it spins without an `await`, or blocks its only thread in a lock, a channel \
     or a `block_on`; await a sleep or an async lock or channel, or use `Cluster::traced`";
 
-/// Counts each start and each end of a step, so it is odd while the code of a node runs.
+/// Counts each start and each end of a turn, so it is odd while the code of a node runs.
 type Progress = Arc<AtomicU64>;
 
 thread_local! {
@@ -54,8 +54,8 @@ impl Watchdog {
         while self.end.recv_timeout(limit / CHECKS_MAX) == Err(RecvTimeoutError::Timeout) {
             let progress = self.progress.load(Ordering::Relaxed);
             // The counter is odd while the code of a node runs.
-            let is_in_same_step = progress == previous && progress % 2 == 1;
-            checks = if is_in_same_step { checks + 1 } else { 0 };
+            let is_in_same_turn = progress == previous && progress % 2 == 1;
+            checks = if is_in_same_turn { checks + 1 } else { 0 };
             previous = progress;
 
             if checks == CHECKS_MAX {
@@ -75,7 +75,7 @@ impl Watched {
 
 /// Runs code that must return soon. It must not panic. The watchdog's counter is odd meanwhile, and
 /// the watchdog aborts the program if it stays at that value.
-pub(super) fn step<R>(run: impl FnOnce() -> R) -> R {
+pub(super) fn take_turn<R>(run: impl FnOnce() -> R) -> R {
     let count = || PROGRESS.with_borrow(|progress| progress.fetch_add(1, Ordering::Relaxed));
     count();
     let result = run();

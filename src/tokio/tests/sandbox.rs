@@ -83,7 +83,7 @@ proptest! {
     })]
 
     #[test]
-    fn timers_fire_at_the_same_times_as_with_a_step_at_each_tick(
+    fn timers_fire_at_the_same_times_as_with_a_turn_at_each_tick(
         tasks in prop::collection::vec(prop::collection::vec(0..150_000_u64, 1..5), 1..4),
     ) {
         let count = tasks.concat().len() as u64;
@@ -273,8 +273,8 @@ fn a_node_that_never_returns_names_its_seed() {
             tokio::spawn(async move { sender.send(()) });
             Ok(receiver.recv()?)
         });
-        assert_eq!(cluster.step_time_max, 15 * SECOND);
-        cluster.step_time_max = 300 * MILLISECOND;
+        assert_eq!(cluster.turn_time_max, 15 * SECOND);
+        cluster.turn_time_max = 300 * MILLISECOND;
         cluster.expect_ok(7..=7);
     };
     expect_failure_alone(test, "seed 7: for 300ms of real time, it spins without an `await`, or b");

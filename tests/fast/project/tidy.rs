@@ -25,24 +25,24 @@ const IMPORTS: &[(&str, &str)] = &[
     ("base/figure", "primitives words"),
     ("simulation/world", "primitives node system trace"),
     ("simulation/client", "primitives history node system trace world"),
-    ("scenario", "primitives book history system world client checkers"),
+    ("scenario", "primitives book history system world client plan checkers"),
     (
         "run",
-        "primitives book claim history node system trace words world client checkers outcome \
+        "primitives book claim history node system trace words world client plan checkers outcome \
          simulation",
     ),
     (
         "explanation",
-        "primitives claim history node system trace words world client checkers outcome",
+        "primitives claim history node system trace words world client plan checkers outcome",
     ),
     (
         "explore",
-        "primitives claim command_line history node system trace words world client checkers \
+        "primitives claim command_line history node system trace words world client plan checkers \
          outcome",
     ),
     (
         "report",
-        "primitives book claim history node system trace words world client checkers outcome",
+        "primitives book claim history node system trace words world client plan checkers outcome",
     ),
 ];
 
@@ -96,6 +96,9 @@ fn imports_point_down_the_table_only() {
             let mut names: Vec<&str> = names_after(line, "elara_base::").collect();
             names.extend(names_after(line, "elara_simulation::").map(|name| match name {
                 "world" | "client" | "outcome" => name,
+                "steps" if line.contains("steps::plan") || line.contains("steps::strategy") => {
+                    "plan"
+                }
                 _ => "simulation",
             }));
             if line.contains("elara_checkers") {

@@ -19,10 +19,10 @@ fn the_guide_shows_its_example_as_it_is() {
     let folder = CrashFolder::new();
     let guide = fs::read_to_string("docs/guides/crash-tests.md").expect("there is a guide");
     let report = folder.expect(1, EXAMPLE);
-    let steps = folder.expect(0, &format!("{EXAMPLE} --steps"));
-    let steps: String = steps.split_inclusive('\n').take(5).collect();
+    let operations = folder.expect(0, &format!("{EXAMPLE} --operations"));
+    let operations: String = operations.split_inclusive('\n').take(5).collect();
 
-    for text in [&folder.read("save.sh"), &folder.read("check.sh"), EXAMPLE, &report, &steps] {
+    for text in [&folder.read("save.sh"), &folder.read("check.sh"), EXAMPLE, &report, &operations] {
         assert!(guide.contains(text), "docs/guides/crash-tests.md must show\n{text}");
     }
     assert_eq!(folder.file_count(), 3, "the real folder is unchanged");
@@ -168,10 +168,10 @@ fn bad_input_is_refused_and_changes_nothing() {
             "--run 'sh save.sh' --check true --at 3 --lose 'writes other' --export crashed",
             "writes count",
         ),
-        ("--run 'sh save.sh' --check true --at 99", "16 steps"),
+        ("--run 'sh save.sh' --check true --at 99", "16 operations"),
         ("--run 'sh save.sh' --check true --at 3 --fail 2:EPERM", "`3:EIO`"),
-        ("--run 'sh save.sh' --check true --at 5 --fail 5:EIO", "step 5"),
-        ("--run 'sh save.sh' --check true --at 5 --second-at check:9", "step"),
+        ("--run 'sh save.sh' --check true --at 5 --fail 5:EIO", "operation 5"),
+        ("--run 'sh save.sh' --check true --at 5 --second-at check:9", "operation"),
         ("--run 'sh save.sh' --check true --at 5 --killed --second-at check:1", "second run"),
         ("--run 'sh save.sh' --at 5 --second-at check:1", "there is none"),
     ] {

@@ -1,5 +1,5 @@
-//! The total power failure at every step of five nodes with one client, from their start to the
-//! first acknowledged writes.
+//! The total power failure at every operation of five nodes with one client, from their start to
+//! the first acknowledged writes.
 
 use std::time::Duration;
 

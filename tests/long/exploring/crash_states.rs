@@ -15,7 +15,7 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::random::{Probability, Purpose, Stream};
 use elara_base::primitives::time::Instant;
 use elara_crash_test::search::{CrashOptions, visit};
-use elara_diagnosis::step::{DiskStep, DiskStepKind};
+use elara_diagnosis::operation::{DiskOperation, DiskOperationKind};
 use elara_diagnosis::subject::{CrashPoint, StateResult, StateVerdict, Subject};
 use elara_run::pool::Pool;
 use elara_simulation::world::disk::SimulatedDisk;
@@ -45,16 +45,16 @@ enum Condition {
 type Failure = (usize, [Condition; 3]);
 
 struct Program {
-    steps: Vec<DiskStep>,
+    operations: Vec<DiskOperation>,
     /// The disk at each crash point.
     disks: Vec<SimulatedDisk>,
     versions: Vec<Vec<u8>>,
     visited: Mutex<BTreeMap<State, Failure>>,
 }
 
-/// Each step has ended long before the next, and all long before ext4 commits by itself.
-const fn time(step: usize) -> Instant {
-    Instant::from_nanos((step as u64 + 1) * 200_000_000)
+/// Each operation has ended long before the next, and all long before ext4 commits by itself.
+const fn time(operation: usize) -> Instant {
+    Instant::from_nanos((operation as u64 + 1) * 200_000_000)
 }
 
 fn read(disk: &mut SimulatedDisk, name: &str) -> Option<Vec<u8>> {
@@ -64,12 +64,12 @@ fn read(disk: &mut SimulatedDisk, name: &str) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-fn take_step(
+fn take_operation(
     disk: &mut SimulatedDisk,
     number: usize,
     sizes: &[u64],
     random: &mut Stream,
-) -> DiskStep {
+) -> DiskOperation {
     let now = time(number);
     let index = random.below(3) as usize;
     let name = NAMES[index];
@@ -77,7 +77,7 @@ fn take_step(
     let size = *random.pick(sizes).unwrap();
     let data = vec![number as u8 + 1; size as usize];
 
-    let mut kind = DiskStepKind::Write;
+    let mut kind = DiskOperationKind::Write;
     let result = match disk.open(now, name, OpenMode::Existing).result {
         Err(_) => disk.open(now, name, OpenMode::New).result.map(drop),
         Ok(file) => {
@@ -91,23 +91,23 @@ fn take_step(
                 7 => disk.rename(now, name, other).result,
                 8 => disk.remove(now, name).result,
                 9 | 10 => {
-                    kind = DiskStepKind::Sync;
+                    kind = DiskOperationKind::Sync;
                     disk.sync(now, file).result
                 }
                 11 => {
-                    kind = DiskStepKind::SyncDirectory;
+                    kind = DiskOperationKind::SyncDirectory;
                     disk.sync_directory(now, "").result
                 }
-                _ => return DiskStep::acknowledgement(String::new(), 0),
+                _ => return DiskOperation::acknowledgement(String::new(), 0),
             }
         }
     };
 
     result.unwrap();
     let effect = disk.last_effect();
-    let kind = effect.change.map_or(kind, DiskStepKind::Change);
-    let blank = DiskStep::acknowledgement(String::new(), effect.call);
-    DiskStep { kind, path: name.to_owned(), inode: effect.inode, bytes: effect.bytes, ..blank }
+    let kind = effect.change.map_or(kind, DiskOperationKind::Change);
+    let blank = DiskOperation::acknowledgement(String::new(), effect.call);
+    DiskOperation { kind, path: name.to_owned(), inode: effect.inode, bytes: effect.bytes, ..blank }
 }
 
 impl Program {
@@ -130,21 +130,27 @@ impl Program {
         }
         disk.power_failure_with(time(0), &[]);
 
-        let mut steps = Vec::new();
+        let mut operations = Vec::new();
         let mut disks = vec![disk.clone()];
         for number in 0..4 + random.below(7) as usize {
-            steps.push(take_step(&mut disk, number, sizes, &mut random));
+            operations.push(take_operation(&mut disk, number, sizes, &mut random));
             disk.begin_handler();
             disks.push(disk.clone());
         }
 
         let versions =
             disks.iter().flat_map(|disk| NAMES.map(|name| read(&mut disk.clone(), name)));
-        Self { versions: versions.flatten().collect(), steps, disks, visited: Mutex::default() }
+        Self {
+            versions: versions.flatten().collect(),
+            operations,
+            disks,
+            visited: Mutex::default(),
+        }
     }
 
     fn observe(&self, at: usize, disk: &mut SimulatedDisk) -> (State, Failure) {
-        let acknowledged = self.steps[..at].iter().filter(|step| step.is_acknowledgement()).count();
+        let acknowledged =
+            self.operations[..at].iter().filter(|operation| operation.is_acknowledgement()).count();
         let files = NAMES.map(|name| read(disk, name));
         let condition = |file: &Option<Vec<u8>>| {
             let Some(bytes) = file else { return Condition::Missing };
@@ -233,16 +239,16 @@ impl Subject for Program {
         String::new()
     }
 
-    fn steps(&self) -> &[DiskStep] {
-        &self.steps
+    fn operations(&self) -> &[DiskOperation] {
+        &self.operations
     }
 
     fn unsynced(&self, point: &CrashPoint) -> Unsynced {
-        self.disks[point.steps].clone().unsynced(time(point.steps))
+        self.disks[point.operations].clone().unsynced(time(point.operations))
     }
 
     fn test(&self, point: &CrashPoint, losses: &[Loss]) -> StateResult {
-        let (state, failure) = self.crash(point.steps, losses);
+        let (state, failure) = self.crash(point.operations, losses);
         self.visited.lock().unwrap().insert(state, failure);
         StateResult { state: Digest::of(&state), verdict: StateVerdict::Passed }
     }

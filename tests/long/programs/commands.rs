@@ -97,7 +97,7 @@ impl Sandbox {
 
         let mut outcome = Outcome::default();
         loop {
-            let step = self.handle(&mut effects, |machine| kernel.step(machine));
+            let step = self.handle(&mut effects, |machine| kernel.take_turn(machine));
             let mut wait = step.next_after;
             for (_, effect) in effects.list.drain(..) {
                 if let Effect::Background(ticket, ..) = effect {

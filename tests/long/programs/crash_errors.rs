@@ -193,9 +193,12 @@ fn the_steps_and_the_explanation_have_a_short_count_and_the_error_that_follows_i
     let words = ["got a short count", "got ENOSPC", "The check ran on the files as they were"];
     assert_ignores(&folder, &format!("{line} --fail 2:ENOSPC --at 4"), &words);
 
-    let steps = folder.expect(0, &format!("{line} --fail 2:ENOSPC --steps"));
-    assert!(steps.contains("2 got a short count") && steps.contains("3 got ENOSPC"), "{steps}");
-    for wrong in ["--fail 9:EIO --steps", "--fail 2:EIO", "--lose 'writes a' --steps"] {
+    let operations = folder.expect(0, &format!("{line} --fail 2:ENOSPC --operations"));
+    assert!(
+        operations.contains("2 got a short count") && operations.contains("3 got ENOSPC"),
+        "{operations}"
+    );
+    for wrong in ["--fail 9:EIO --operations", "--fail 2:EIO", "--lose 'writes a' --operations"] {
         folder.expect(2, &format!("{line} {wrong}"));
     }
 }

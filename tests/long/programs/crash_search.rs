@@ -206,7 +206,7 @@ fn a_known_mistake_is_counted_and_hides_no_other() {
 #[test]
 fn a_known_gap_between_two_renames_does_not_hide_the_missing_sync() {
     let folder = folder("echo 1 > n", "echo 2 > m; mv n old; mv m n", "[ -s n ]");
-    let finding = only_mistake(&folder, "--known 'unrecoverable step'");
+    let finding = only_mistake(&folder, "--known 'unrecoverable operation'");
     assert_eq!(finding["conclusion"], "Missing fsync of m before that rename.");
 }
 
@@ -227,11 +227,11 @@ fn a_known_mistake_hides_no_neighbour() {
             "before that rename",
             "fsync of n before that acknowledgement",
         ),
-        // The step that ends the known failure relies on another file.
+        // The operation that ends the known failure relies on another file.
         (
             "echo 1 > data; mv n old; mv old new",
             "[ -e n ] || [ -e new -a -s data ]",
-            "unrecoverable step",
+            "unrecoverable operation",
             "fsync of data before that rename",
         ),
         // The second failure begins before the first has ended.

@@ -85,7 +85,8 @@ fn a_soft_limit_of_memory_does_not_reach_programs() {
     let user = User::new();
     let run = "dd if=/dev/null of=a bs=3G; sync; dd if=a bs=3G";
     let mut command = user.command("prlimit", &["--data=1000000000:", elara_path()]);
-    let output = command.args(["crash-test", "--run", run, "--steps"]).output().expect("it starts");
+    let output =
+        command.args(["crash-test", "--run", run, "--operations"]).output().expect("it starts");
     assert!(output.status.success(), "{}", stderr(&output));
 }
 

@@ -11,7 +11,7 @@ use elara_explanation::Explanation;
 use elara_report::scene::Scene;
 use elara_run::expand;
 use elara_scenario::ScenarioFile;
-use elara_simulation::client::step::Step;
+use elara_simulation::steps::plan::Step;
 use serde_json::json;
 
 const PERIOD: Duration = Duration::from_millis(100);

@@ -2,13 +2,13 @@
 //! hashes.
 //!
 //! A *key* encodes the state, and the answered operations that have taken effect. Operations of
-//! unknown outcome are *optional*, and those with the same input form a *group*.
+//! unknown outcome are *optional*, and those with the same input form a *pool*.
 
 use elara_base::primitives::digest::Digest;
 
 use crate::hash_index::HashIndex;
 
-/// How many optional operations of each group have taken effect: pairs of group and count, in
+/// How many optional operations of each pool have taken effect: pairs of pool and count, in
 /// order, without zeros.
 pub(super) type UseCounts = Vec<(u32, u32)>;
 
@@ -85,20 +85,20 @@ impl Memo {
     }
 }
 
-/// Counts one more operation of this group as having taken effect.
-pub(super) fn increment(used: &mut UseCounts, group: u32) {
-    match used.binary_search_by_key(&group, |&(group, _)| group) {
+/// Counts one more operation of this pool as having taken effect.
+pub(super) fn increment(used: &mut UseCounts, pool: u32) {
+    match used.binary_search_by_key(&pool, |&(pool, _)| pool) {
         Ok(index) => {
             let (_, uses) = &mut used[index];
             *uses += 1;
         }
-        Err(index) => used.insert(index, (group, 1)),
+        Err(index) => used.insert(index, (pool, 1)),
     }
 }
 
 /// Undoes `increment`. A count of zero is removed.
-pub(super) fn decrement(used: &mut UseCounts, group: u32) {
-    let index = used.binary_search_by_key(&group, |&(group, _)| group);
+pub(super) fn decrement(used: &mut UseCounts, pool: u32) {
+    let index = used.binary_search_by_key(&pool, |&(pool, _)| pool);
     let index = index.expect("only used operations are undone");
 
     let (_, uses) = &mut used[index];
@@ -108,16 +108,16 @@ pub(super) fn decrement(used: &mut UseCounts, group: u32) {
     }
 }
 
-/// The number of operations of this group that have taken effect.
-pub(super) fn count(used: &UseCounts, group: u32) -> usize {
-    let Ok(index) = used.binary_search_by_key(&group, |&(group, _)| group) else { return 0 };
+/// The number of operations of this pool that have taken effect.
+pub(super) fn count(used: &UseCounts, pool: u32) -> usize {
+    let Ok(index) = used.binary_search_by_key(&pool, |&(pool, _)| pool) else { return 0 };
     let (_, uses) = used[index];
     uses as usize
 }
 
-/// Whether the first used at most as many operations of each group as the second.
+/// Whether the first used at most as many operations of each pool as the second.
 fn subsumes(first: &UseCounts, second: &UseCounts) -> bool {
-    first.iter().all(|&(group, uses)| uses as usize <= count(second, group))
+    first.iter().all(|&(pool, uses)| uses as usize <= count(second, pool))
 }
 
 #[cfg(test)]
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_is_entered_again_only_with_fewer_operations_of_a_group() {
+    fn a_configuration_is_entered_again_only_with_fewer_operations_of_a_pool() {
         let mut memo = Memo::default();
         assert!(memo.enter(&[1], &vec![(3, 2)]));
         assert!(!memo.enter(&[1], &vec![(3, 2), (5, 1)]));

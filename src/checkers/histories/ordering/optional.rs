@@ -8,56 +8,56 @@ use crate::models::SequentialSpecification;
 
 /// Optional operations with the same object and input.
 #[derive(Debug)]
-pub(super) struct Group {
+pub(super) struct Pool {
     pub class: ClassId,
     /// Their indices among the optional operations, in the order of invocation.
     pub calls: Vec<u32>,
 }
 
-/// The indices of the groups of one object.
+/// The indices of the pools of one object.
 #[derive(Debug, Default)]
-pub(super) struct ObjectGroups {
-    /// The groups that overwrite the state, by the new state.
+pub(super) struct ObjectPools {
+    /// The pools that overwrite the state, by the new state.
     pub setters: SortedMap<StateId, Vec<u32>>,
-    /// The other groups.
+    /// The other pools.
     pub modifiers: Vec<u32>,
 }
 
 /// All operations of unknown outcome.
 #[derive(Debug, Default)]
 pub(super) struct Optional {
-    pub groups: Vec<Group>,
-    pub by_object: Vec<ObjectGroups>,
+    pub pools: Vec<Pool>,
+    pub by_object: Vec<ObjectPools>,
 }
 
 impl Optional {
-    /// Groups the optional operations by their class, which stands for their object and input.
-    /// `calls` contains the class of each. A group that ignores the old state, like a write, is a
-    /// setter; any other group is a modifier.
+    /// Pools the optional operations by their class, which stands for their object and input.
+    /// `calls` contains the class of each. A pool that ignores the old state, like a write, is a
+    /// setter; any other pool is a modifier.
     pub fn new<S: SequentialSpecification + ?Sized>(
         classes: &Classes<'_, S>,
         calls: &[ClassId],
     ) -> Self {
         let mut optional = Self::default();
-        optional.by_object.resize_with(classes.object_count(), ObjectGroups::default);
+        optional.by_object.resize_with(classes.object_count(), ObjectPools::default);
 
-        let mut group_of: SortedMap<ClassId, u32> = SortedMap::new();
+        let mut pool_of: SortedMap<ClassId, u32> = SortedMap::new();
         for (call, &class) in calls.iter().enumerate() {
             let call = call as u32;
-            if let Some(group) = group_of.get(&class) {
-                optional.groups[*group as usize].calls.push(call);
+            if let Some(pool) = pool_of.get(&class) {
+                optional.pools[*pool as usize].calls.push(call);
                 continue;
             }
 
-            let group = optional.groups.len() as u32;
-            group_of.insert(class, group);
-            optional.groups.push(Group { class, calls: vec![call] });
+            let pool = optional.pools.len() as u32;
+            pool_of.insert(class, pool);
+            optional.pools.push(Pool { class, calls: vec![call] });
 
             let class = classes.class(class);
-            let groups = &mut optional.by_object[class.object];
+            let pools = &mut optional.by_object[class.object];
             match class.precondition {
-                Precondition::Any { after } => groups.setters.entry(after).or_default().push(group),
-                _ => groups.modifiers.push(group),
+                Precondition::Any { after } => pools.setters.entry(after).or_default().push(pool),
+                _ => pools.modifiers.push(pool),
             }
         }
         optional
@@ -74,7 +74,7 @@ mod tests {
     use crate::testing::Script;
 
     #[test]
-    fn equal_operations_are_one_group_that_overwrites_or_modifies_the_state() {
+    fn equal_operations_are_one_pool_that_overwrites_or_modifies_the_state() {
         let lost = [("write", 5), ("increment", 1), ("write", 5), ("increment", 2), ("write", 6)];
         let script = (1..).zip(lost).fold(Script::new(), |script, (process, (function, value))| {
             script.invoke(process, Operation::new(function, 1, value))
@@ -84,10 +84,10 @@ mod tests {
         let call_classes: Vec<ClassId> = calls.iter().map(|call| classes.class_of(call)).collect();
 
         let optional = Optional::new(&classes, &call_classes);
-        let grouped: Vec<&[u32]> = optional.groups.iter().map(|group| &*group.calls).collect();
+        let grouped: Vec<&[u32]> = optional.pools.iter().map(|pool| &*pool.calls).collect();
         assert_eq!(grouped, [&[0, 2][..], &[1], &[3], &[4]]);
-        let groups = &optional.by_object[0];
-        assert_eq!(groups.modifiers, [1, 2]);
-        assert!(groups.setters.values().eq([&vec![0], &vec![3]]), "{:?}", groups.setters);
+        let pools = &optional.by_object[0];
+        assert_eq!(pools.modifiers, [1, 2]);
+        assert!(pools.setters.values().eq([&vec![0], &vec![3]]), "{:?}", pools.setters);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! It looks depth-first for a legal order of the operations. A *required* operation has an answer,
 //! and must take effect; an *optional* one has an unknown outcome, and need not. A *class* is all
-//! operations with the same object, input and answer, and a *group* is the optional ones of a
+//! operations with the same object, input and answer, and a *pool* is the optional ones of a
 //! class. A *configuration* is the operations that have taken effect, and the resulting states.
 
 mod ends;
@@ -33,7 +33,7 @@ struct ObjectState {
 enum Choice {
     /// A required operation, by index.
     Required(u32),
-    /// Any optional operation of this group.
+    /// Any optional operation of this pool.
     Optional(u32),
 }
 
@@ -49,7 +49,7 @@ struct Move {
 /// An optional operation that sets the state right before a step (rule 6).
 #[derive(Clone, Copy, Debug)]
 struct OptionalSetter {
-    group: u32,
+    pool: u32,
     state: StateId,
 }
 
@@ -58,7 +58,7 @@ struct OptionalSetter {
 enum Change {
     /// A required operation took effect.
     Placed(u32),
-    /// An optional operation of this group took effect.
+    /// An optional operation of this pool took effect.
     TookOptional(u32),
     /// The object was in this state before.
     ObjectState(usize, ObjectState),
@@ -179,15 +179,15 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         self.trail.push(Change::ObjectState(object, before));
 
         if let Some(setter) = setter {
-            self.take_optional(setter.group);
+            self.take_optional(setter.pool);
         }
         let is_unobserved = match choice {
             Choice::Required(call) => {
                 self.place(call);
                 false
             }
-            Choice::Optional(group) => {
-                self.take_optional(group);
+            Choice::Optional(pool) => {
+                self.take_optional(pool);
                 true
             }
         };
@@ -255,9 +255,9 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             remaining_operation(self.required[call as usize], is_required, span)
         });
 
-        let unused = (0..).zip(&self.optional.groups).flat_map(|(index, group)| {
-            let calls = &group.calls[count(&self.used, index)..];
-            calls.iter().map(move |&call| (group.class, self.frontier.earliest_line(call)))
+        let unused = (0..).zip(&self.optional.pools).flat_map(|(index, pool)| {
+            let calls = &pool.calls[count(&self.used, index)..];
+            calls.iter().map(move |&call| (pool.class, self.frontier.earliest_line(call)))
         });
         let optional = unused
             .filter(|&(_, invoked)| invoked < complete_until)
@@ -272,12 +272,12 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         self.trail.push(Change::Placed(call));
     }
 
-    /// Adds an optional operation of this group to the order.
-    fn take_optional(&mut self, group: u32) {
-        increment(&mut self.used, group);
-        let class = self.optional.groups[group as usize].class;
+    /// Adds an optional operation of this pool to the order.
+    fn take_optional(&mut self, pool: u32) {
+        increment(&mut self.used, pool);
+        let class = self.optional.pools[pool as usize].class;
         self.reachability.count_optional(&self.classes, class, -1);
-        self.trail.push(Change::TookOptional(group));
+        self.trail.push(Change::TookOptional(pool));
     }
 
     /// Updates the counts after a required operation took effect (`delta` is -1) or was undone (1).
@@ -300,9 +300,9 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
                     self.frontier.undo(call);
                     self.count_remaining(call, 1);
                 }
-                Change::TookOptional(group) => {
-                    decrement(&mut self.used, group);
-                    let class = self.optional.groups[group as usize].class;
+                Change::TookOptional(pool) => {
+                    decrement(&mut self.used, pool);
+                    let class = self.optional.pools[pool as usize].class;
                     self.reachability.count_optional(&self.classes, class, 1);
                 }
                 Change::ObjectState(object, current) => self.states[object] = current,
@@ -401,19 +401,19 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         // it are tried only right before an operation that needs them, in `collect_moves_of`.
         for object in 0..self.classes.object_count() {
             for index in 0..self.optional.by_object[object].modifiers.len() {
-                let group = self.optional.by_object[object].modifiers[index];
-                if self.is_available(group) {
-                    let class = self.optional.groups[group as usize].class;
-                    self.collect_moves_of(Choice::Optional(group), class);
+                let pool = self.optional.by_object[object].modifiers[index];
+                if self.is_available(pool) {
+                    let class = self.optional.pools[pool as usize].class;
+                    self.collect_moves_of(Choice::Optional(pool), class);
                 }
             }
         }
     }
 
-    /// Whether the group has an unused operation that may take effect next.
-    fn is_available(&self, group: u32) -> bool {
-        let calls = &self.optional.groups[group as usize].calls;
-        count(&self.used, group) < self.frontier.available(calls)
+    /// Whether the pool has an unused operation that may take effect next.
+    fn is_available(&self, pool: u32) -> bool {
+        let calls = &self.optional.pools[pool as usize].calls;
+        count(&self.used, pool) < self.frontier.available(calls)
     }
 
     /// Collects the ways in which an operation can take effect: in the current state, or after an
@@ -440,11 +440,11 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             Precondition::Depends => setters.keys().copied().collect(),
         };
         for needed in needed.into_iter().filter(|needed| *needed != state) {
-            let groups = &self.optional.by_object[object].setters[&needed];
-            let available = groups.iter().copied().find(|group| self.is_available(*group));
-            let Some(group) = available else { continue };
+            let pools = &self.optional.by_object[object].setters[&needed];
+            let available = pools.iter().copied().find(|pool| self.is_available(*pool));
+            let Some(pool) = available else { continue };
             if let Some(after) = self.classes.step(needed, class) {
-                let setter = Some(OptionalSetter { group, state: needed });
+                let setter = Some(OptionalSetter { pool, state: needed });
                 self.moves.push(Move { setter, choice, class, after });
             }
         }
@@ -464,15 +464,15 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
 
     /// The longest legal order that was found, as indices into the given calls.
     pub fn longest(&self) -> Vec<usize> {
-        let mut used = vec![0; self.optional.groups.len()];
+        let mut used = vec![0; self.optional.pools.len()];
         let index = |change: &Change| match *change {
             Change::Placed(call) => self.required_indices[call as usize],
-            Change::TookOptional(group) => {
-                // The n-th use of a group stands for its n-th operation.
-                let uses = &mut used[group as usize];
+            Change::TookOptional(pool) => {
+                // The n-th use of a pool stands for its n-th operation.
+                let uses = &mut used[pool as usize];
                 *uses += 1;
-                let group = &self.optional.groups[group as usize];
-                self.optional_indices[group.calls[*uses - 1] as usize]
+                let pool = &self.optional.pools[pool as usize];
+                self.optional_indices[pool.calls[*uses - 1] as usize]
             }
             Change::ObjectState(..) => unreachable!("the order contains only operations"),
         };

@@ -13,7 +13,7 @@ use elara_base::trace::index::TraceIndex;
 use elara_base::trace::{Event, Fact, FaultKind, Stop};
 use elara_run::report::RunReport;
 use elara_simulation::client::script::ScriptedOperation;
-use elara_simulation::client::step::{Firings, MessageName, Step, first_word};
+use elara_simulation::steps::plan::{Firings, MessageName, Step, first_word};
 use elara_simulation::world::fault::{ConcreteFault, HELLO};
 
 /// Orders the steps: the number of the event after which a step belongs, and that of its own event.

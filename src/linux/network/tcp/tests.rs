@@ -61,7 +61,7 @@ impl Pair {
     fn connected(seed: u64, loss: u64) -> Self {
         let mut pair = Self::connecting(seed, loss);
         loop {
-            pair.step(1);
+            pair.take_turn(1);
             if let Some(id) = pair.end(SERVER).backlog.as_mut().unwrap().queue.pop_front() {
                 pair.sockets[SERVER] = id;
                 pair.end(SERVER).owner = Owner::Socket;
@@ -102,7 +102,7 @@ impl Pair {
     }
 
     /// Lets time pass, sends the output of both nodes, and delivers one random segment.
-    fn step(&mut self, milliseconds: u64) {
+    fn take_turn(&mut self, milliseconds: u64) {
         self.now = self.now + Duration::from_millis(milliseconds);
         for node in &mut self.nodes {
             node.advance(self.now);
@@ -126,7 +126,7 @@ impl Pair {
 
     fn run(&mut self, seconds: u64) {
         for _ in 0..100 * seconds {
-            self.step(10);
+            self.take_turn(10);
         }
     }
 
@@ -166,7 +166,7 @@ fn all_bytes_arrive_once_and_in_order_and_nothing_is_left() {
             }
 
             arrived[side].extend(pair.read(side));
-            pair.step(5);
+            pair.take_turn(5);
         }
 
         for side in [CLIENT, SERVER] {
@@ -189,7 +189,7 @@ fn a_request_and_its_response_are_two_segments() {
 
     for side in [CLIENT, SERVER].repeat(10) {
         pair.write(side, b"hello");
-        pair.step(1);
+        pair.take_turn(1);
         assert_eq!(pair.read(1 - side), b"hello");
     }
 
@@ -204,7 +204,7 @@ fn a_connection_survives_a_long_zero_window_and_a_lost_window_update() {
     assert_eq!(pair.read(SERVER).len(), 256 << 10);
 
     pair.loss = 100;
-    pair.step(1);
+    pair.take_turn(1);
     pair.loss = 0;
     pair.run(2);
     assert_eq!(pair.read(SERVER).len(), 44 << 10);
@@ -249,7 +249,7 @@ fn a_reset_that_overtakes_the_last_response_waits_for_it() {
     // Hold the response and the reset back, and deliver them in reverse order.
     pair.history.clear();
     pair.loss = 100;
-    pair.step(1);
+    pair.take_turn(1);
     for (to, segment) in pair.history.drain(..).rev() {
         pair.nodes[to].receive(segment, pair.now);
     }

@@ -1,15 +1,14 @@
 //! Chooses the requests of clients, the actions, and the changes of the members.
 //!
 //! An *action* is an input that a node defines for itself, and an *actor* is a node that has some.
-//! The *group* is the set of nodes that can reach each other now.
 
 use elara_base::primitives::ids::NodeId;
 
-use crate::client::step::Step;
-use crate::client::strategy::Percent;
 use crate::panics::run_node_code;
+use crate::steps::plan::Step;
 use crate::steps::scheduler::Scheduler;
 use crate::steps::scheduler::time::Advance;
+use crate::steps::strategy::Percent;
 
 /// The chance that a term ends with the return of all members.
 const RESTORE_MEMBERS: Percent = 25;
@@ -23,7 +22,7 @@ const RETRY: Percent = 30;
 /// The chance that a change of the members leaves out some nodes.
 const REMOVE_MEMBERS: Percent = 90;
 
-/// The chance that the nodes outside the group are the first to be left out.
+/// The chance that the nodes outside the side are the first to be left out.
 const REMOVE_UNREACHABLE: Percent = 80;
 
 impl Scheduler<'_, '_> {
@@ -98,7 +97,7 @@ impl Scheduler<'_, '_> {
         self.step(to, Step::Reconfigure { to, members: self.servers() });
         // Fire the leader's timers until it sends something, such as a heartbeat.
         self.advance(self.leader, Advance::ToNextTimer);
-        self.deliver_within_group();
+        self.deliver_within_side();
         self.strategy = strategy;
 
         for view in &mut self.views {
@@ -115,7 +114,7 @@ impl Scheduler<'_, '_> {
         let mut members = self.servers();
         self.random.shuffle(&mut members);
         if self.chance(REMOVE_UNREACHABLE) {
-            members.sort_by_key(|node| !self.group.contains(node));
+            members.sort_by_key(|node| !self.side.contains(node));
         }
 
         let may_be_few = self.chance(self.strategy.few_members);

@@ -8,7 +8,7 @@
 //!
 //! # The idea
 //!
-//! At any moment, only the nodes of one *group* hear each other. The scheduler gives a candidate a
+//! At any moment, only the nodes of one *side* hear each other. The scheduler gives a candidate a
 //! majority, and **takes it away as soon as the candidate wins**:
 //!
 //! ```text
@@ -18,7 +18,7 @@
 //!   n3            votes                    votes                    votes
 //!   n4                                     votes
 //!   n5                                     stands     leads, + y
-//!   the group    n1 n2 n3      n1 n2      n3 n4 n5       n5        n1 n2 n3
+//!   the side    n1 n2 n3      n1 n2      n3 n4 n5       n5        n1 n2 n3
 //! ```
 //!
 //! The candidate is usually the last leader but one, and its voters are those that know least of
@@ -29,11 +29,11 @@
 
 use elara_base::primitives::ids::NodeId;
 
-use crate::client::strategy::Percent;
 use crate::steps::scheduler::Scheduler;
 use crate::steps::scheduler::time::Advance;
+use crate::steps::strategy::Percent;
 
-/// The timeouts of the candidate in one election, and then those of any node of the group.
+/// The timeouts of the candidate in one election, and then those of any node of the side.
 const CANDIDATE_TIMEOUTS: u32 = 2;
 const OTHER_TIMEOUTS: u32 = 6;
 
@@ -73,10 +73,10 @@ impl Scheduler<'_, '_> {
             self.maybe_deliver_old(node);
             // At times, the next input comes before the messages of this one have arrived.
             if !self.chance(self.strategy.pipeline) {
-                self.deliver_within_group();
+                self.deliver_within_side();
             }
         }
-        self.deliver_within_group();
+        self.deliver_within_side();
     }
 
     /// The node that gets the next request or heartbeat: usually the leader if it is reachable, and
@@ -85,10 +85,10 @@ impl Scheduler<'_, '_> {
     fn choose_input_node(&mut self) -> NodeId {
         if self.chance(self.strategy.bypass_leader) {
             if self.chance(TO_FORMER_LEADER) { self.former_leader } else { self.any_participant() }
-        } else if self.group.contains(&self.leader) {
+        } else if self.side.contains(&self.leader) {
             self.leader
         } else {
-            self.any_of_group()
+            self.any_of_side()
         }
     }
 
@@ -106,7 +106,7 @@ impl Scheduler<'_, '_> {
         if self.strategy.skips_time {
             self.skip_time();
         }
-        self.deliver_within_group();
+        self.deliver_within_side();
 
         for attempt in 0..CANDIDATE_TIMEOUTS + OTHER_TIMEOUTS {
             if self.elections_won > won_before || self.restarted.is_some() {
@@ -114,11 +114,11 @@ impl Scheduler<'_, '_> {
             }
 
             // In many protocols, a node votes only if it has given up on the leader too.
-            let node = if attempt < CANDIDATE_TIMEOUTS { candidate } else { self.any_of_group() };
+            let node = if attempt < CANDIDATE_TIMEOUTS { candidate } else { self.any_of_side() };
             self.time_out(node);
             // At times, the messages wait, so that the next timeout can create a rival candidate.
             if !self.chance(self.strategy.rival) {
-                self.deliver_within_group();
+                self.deliver_within_side();
             }
         }
     }

@@ -6,9 +6,9 @@
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 
-use crate::client::step::Step;
-use crate::client::strategy::Percent;
+use crate::steps::plan::Step;
 use crate::steps::scheduler::Scheduler;
+use crate::steps::strategy::Percent;
 use crate::world::nemesis::swarm::StepFaults;
 
 /// How often each handler has run, by the kind of its message and its number of waits for the disk.
@@ -79,7 +79,7 @@ impl Scheduler<'_, '_> {
         if self.chance(self.strategy.restart_ends_term) {
             self.restarted = Some(node);
             self.set_partition(vec![node, self.leader]);
-            self.group = vec![self.leader];
+            self.side = vec![self.leader];
         }
         true
     }

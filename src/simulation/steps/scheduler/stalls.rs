@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use elara_base::primitives::ids::NodeId;
 
-use crate::client::step::Step;
-use crate::client::strategy::Percent;
+use crate::steps::plan::Step;
 use crate::steps::scheduler::Scheduler;
+use crate::steps::strategy::Percent;
 use crate::steps::work::WorkKind;
 
 /// The chance that only the oldest piece of stalled work ends.

@@ -4,13 +4,11 @@
 //! node reacts: a leader then sends a heartbeat, and a follower starts an election. This costs one
 //! step of the run's budget of steps. A *silent tick* is a timer that fires without a visible
 //! reaction. Silent ticks are free, up to a limit that only endless backoff reaches.
-//!
-//! The *group* is the set of nodes that can reach each other now.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 
-use crate::client::step::{Firings, SCHEDULED_TIME_MAX, Step};
+use crate::steps::plan::{Firings, SCHEDULED_TIME_MAX, Step};
 use crate::steps::scheduler::{Reaction, Scheduler};
 use crate::steps::timers::{HeldTimer, SILENT_TICKS_MAX};
 
@@ -79,11 +77,11 @@ impl Scheduler<'_, '_> {
         self.views[node.index()].ticks_max = TICKS_MIN;
     }
 
-    /// Lets time pass for all nodes, until some timer of the group is due. Leases may then have
+    /// Lets time pass for all nodes, until some timer of the side is due. Leases may then have
     /// expired, although no timer has fired.
     pub(super) fn skip_time(&mut self) {
         let now = self.stepper.simulation.now;
-        let mut timers: Vec<HeldTimer> = self.timers_of_group().collect();
+        let mut timers: Vec<HeldTimer> = self.timers_of_side().collect();
         timers.retain(|timer| timer.deadline > now);
 
         if let Some(timer) = self.random.pick(&timers)
@@ -93,9 +91,9 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// Fires the next timer of the whole group, as a timed run would.
+    /// Fires the next timer of the whole side, as a timed run would.
     pub(super) fn fire_earliest_timer(&mut self) {
-        if let Some(earliest) = self.timers_of_group().min_by_key(|timer| timer.deadline) {
+        if let Some(earliest) = self.timers_of_side().min_by_key(|timer| timer.deadline) {
             self.fire(earliest);
         }
     }
@@ -119,8 +117,8 @@ impl Scheduler<'_, '_> {
         self.play_step(timer.node, Step::Timer { node: timer.node, name, times: Firings::ONCE })
     }
 
-    fn timers_of_group(&self) -> impl Iterator<Item = HeldTimer> {
-        self.group.iter().flat_map(|&node| self.timers_of(node))
+    fn timers_of_side(&self) -> impl Iterator<Item = HeldTimer> {
+        self.side.iter().flat_map(|&node| self.timers_of(node))
     }
 
     /// The timers of a node, except those so far ahead that waiting for them would use up too much

@@ -1,18 +1,17 @@
-//! Chooses the messages that arrive: those within the group, and old ones that come back.
-//!
-//! The *group* is the set of nodes that can reach each other now. A *walk* is the search that takes
+//! Chooses the messages that arrive: those within the side, and old ones that come back.
+//! A *walk* is the search that takes
 //! random steps. Message ids count up in the order of sending, so they also serve as logical times.
 
 use std::collections::VecDeque;
 
 use elara_base::primitives::ids::NodeId;
 
-use crate::client::step::Step;
-use crate::client::strategy::Percent;
 use crate::steps::messages::{HeldMessage, MessageId};
+use crate::steps::plan::Step;
 use crate::steps::scheduler::Scheduler;
+use crate::steps::strategy::Percent;
 
-/// The deliveries for each node after which the scheduler moves on, if a group keeps talking.
+/// The deliveries for each node after which the scheduler moves on, if a side keeps talking.
 const EXCHANGE_MAX: usize = 40;
 
 /// A message can come back while it is among this many latest ones to its receiver.
@@ -41,9 +40,9 @@ const WAIT_MESSAGES_MAX: usize = 12;
 pub(super) struct Traffic {
     /// The number of messages that have been sorted into the lists below.
     collected: usize,
-    /// The messages within the group, oldest first.
+    /// The messages within the side, oldest first.
     ready: VecDeque<MessageId>,
-    /// The messages that wait for a group with both their ends, oldest first.
+    /// The messages that wait for a side with both their ends, oldest first.
     stalled: Vec<MessageId>,
     /// All messages to each node, oldest first.
     inboxes: Vec<Vec<MessageId>>,
@@ -82,18 +81,18 @@ impl Scheduler<'_, '_> {
 
     /// Changes the partition, so that only these nodes reach each other. The messages between them
     /// that the old partition has held up become deliverable, or are lost.
-    pub(super) fn set_partition(&mut self, group: Vec<NodeId>) {
-        self.group = group;
+    pub(super) fn set_partition(&mut self, side: Vec<NodeId>) {
+        self.side = side;
 
         let mut waiting = std::mem::take(&mut self.traffic.stalled);
         // `strategy.resume` is the chance that a message which the partition held up still arrives.
         if !self.is_ordered() {
-            waiting.retain(|&id| !self.is_within_group(id) || self.chance(self.strategy.resume));
+            waiting.retain(|&id| !self.is_within_side(id) || self.chance(self.strategy.resume));
         } else if !self.chance(self.strategy.resume) {
             // A connection loses messages only when it breaks.
             for &id in &waiting {
                 let &HeldMessage { from, to, .. } = self.message(id);
-                if self.message(id).can_arrive() && self.is_within_group(id) {
+                if self.message(id).can_arrive() && self.is_within_side(id) {
                     self.stepper.begin(Step::Reconnect([from, to]));
                 }
             }
@@ -109,7 +108,7 @@ impl Scheduler<'_, '_> {
 
     /// Delivers the messages between the nodes that reach each other, and their answers, until
     /// there are no more or a limit is reached. At random, it adds duplicates and stale messages.
-    pub(super) fn deliver_within_group(&mut self) {
+    pub(super) fn deliver_within_side(&mut self) {
         for _ in 0..EXCHANGE_MAX * self.participants.len() {
             let Some(id) = self.take_ready() else { return };
             self.deliver(id);
@@ -202,7 +201,7 @@ impl Scheduler<'_, '_> {
         let &HeldMessage { to, kind, .. } = self.message(id);
         let changed_role = self.views[to.index()].changed_role;
         // Skip the reachable nodes, and each node from which a stale message has come already.
-        let mut skipped_senders = self.group.clone();
+        let mut skipped_senders = self.side.clone();
         for old in self.latest_to(to).collect::<Vec<_>>() {
             let stale = self.message(old);
             if old < changed_role && stale.kind == kind && !skipped_senders.contains(&stale.from) {
@@ -212,7 +211,7 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// Takes the next message within the group: the oldest, or at times any that its link allows.
+    /// Takes the next message within the side: the oldest, or at times any that its link allows.
     pub(super) fn take_ready(&mut self) -> Option<MessageId> {
         // A message that is taken must arrive, or it would block its connection.
         if self.traffic.ready.is_empty() || !self.has_budget() {
@@ -256,7 +255,7 @@ impl Scheduler<'_, '_> {
             return;
         }
 
-        if self.is_within_group(id) {
+        if self.is_within_side(id) {
             self.traffic.ready.push_back(id);
         } else if self.is_ordered()
             || id + WAIT_MESSAGES_MAX * self.participants.len() > self.messages_sent()
@@ -270,13 +269,13 @@ impl Scheduler<'_, '_> {
         self.traffic.inboxes[node.index()].iter().rev().take(REDELIVERY_WINDOW).copied()
     }
 
-    /// Whether a message can arrive now. In a walk, the nodes outside the group reach each other
+    /// Whether a message can arrive now. In a walk, the nodes outside the side reach each other
     /// too. A *spared* node is exempt from faults, so it is on both sides of the partition.
-    fn is_within_group(&self, id: MessageId) -> bool {
+    fn is_within_side(&self, id: MessageId) -> bool {
         let &HeldMessage { from, to, .. } = self.message(id);
         let spared = &self.stepper.simulation.options.cluster.spared;
-        let is_inside = |node| self.group.contains(&node) || spared.contains(&node);
-        let is_outside = |node| !self.group.contains(&node) || spared.contains(&node);
+        let is_inside = |node| self.side.contains(&node) || spared.contains(&node);
+        let is_outside = |node| !self.side.contains(&node) || spared.contains(&node);
         (is_inside(from) && is_inside(to))
             || (self.strategy.walk.is_some() && is_outside(from) && is_outside(to))
     }

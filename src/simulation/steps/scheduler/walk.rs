@@ -9,10 +9,10 @@
 
 use elara_base::primitives::ids::NodeId;
 
-use crate::client::strategy::{Disturbance, Move, MoveWeights};
 use crate::steps::messages::MessageId;
 use crate::steps::scheduler::Scheduler;
 use crate::steps::scheduler::time::Advance;
+use crate::steps::strategy::{Disturbance, Move, MoveWeights};
 
 /// The most timers that fire in a row on one node. Tick-based nodes time out after ten or more.
 const BURST_MAX: u64 = 12;

@@ -10,20 +10,20 @@
 //!
 //! Many bugs need several faults in a certain order: let a follower fall behind, crash the leader,
 //! then partition its successor as soon as it is elected. Independent faults rarely line up like
-//! that. So a seed generates a few such sequences, called *rounds*. Each *step* of a round has a
-//! kind of fault, its victims ("the leader"), a length, and perhaps a trigger.
+//! that. So a seed generates a few such sequences, called *rounds*. Each *round fault* has a
+//! kind, its victims ("the leader"), a length, and perhaps a trigger.
 //!
 //! # Why the schedule grows during the run
 //!
 //! Before the run, nobody knows which node will lead or how long a failover takes. So the scheduler
-//! polls the cluster, and turns each step into concrete faults only when the step is due.
+//! polls the cluster, and turns each round fault into concrete faults only when it is due.
 //!
 //! ```text
 //!   before the run:   all fault kinds --> those that are allowed --> this seed's rounds
 //!                     kinds.rs            choice.rs                  round.rs
 //!
-//!   during the run:   step --> step --> wait for the recovery --> rest --> next round
-//!                     scheduler.rs appends each step's faults to the schedule
+//!   during the run:   fault --> fault --> wait for recovery --> rest --> next round
+//!                     scheduler.rs appends the concrete faults to the schedule
 //! ```
 //!
 //! Some seeds also make the whole network bad (`bad_network.rs`). Whether a seed gets rounds at
@@ -66,7 +66,7 @@ use crate::world::nemesis::swarm::choice::FaultChoice;
 pub use crate::world::nemesis::swarm::choice::{SwarmObstacle, obstacle};
 pub use crate::world::nemesis::swarm::kinds::ANY_PROCESS;
 use crate::world::nemesis::swarm::kinds::KINDS;
-use crate::world::nemesis::swarm::round::{RoundPlan, RoundStep};
+use crate::world::nemesis::swarm::round::{RoundFault, RoundPlan};
 pub(crate) use crate::world::nemesis::swarm::sampler::choose;
 use crate::world::nemesis::swarm::sampler::{FaultSampler, millis};
 pub(crate) use crate::world::nemesis::swarm::scheduler::{ClusterView, RoundScheduler};
@@ -401,15 +401,17 @@ impl Swarm {
 
         // The kinds of which the initial schedule must have some faults. Rounds may add more.
         let mut faults = Vec::new();
-        let prescheduled = || self.steps().filter(|step| step.fault.must_be_prescheduled());
+        let prescheduled =
+            || self.round_faults().filter(|planned| planned.fault.must_be_prescheduled());
         // Each command starts a process, so the commands divide `PRESCHEDULED_FAULTS` among them.
-        let commands = prescheduled().filter(|step| step.fault.is_command()).count();
-        for step in prescheduled() {
-            let sharers = if step.fault.is_command() { commands } else { 1 };
+        let commands = prescheduled().filter(|planned| planned.fault.is_command()).count();
+        for planned in prescheduled() {
+            let sharers = if planned.fault.is_command() { commands } else { 1 };
             for _ in 0..PRESCHEDULED_FAULTS.div_ceil(sharers) {
                 let at = scope.window.from + stream.duration(Duration::ZERO, scope.span());
-                let mut sampler = FaultSampler::new(scope, step.variant, &victim, scope.reaction());
-                let drawn = step.fault.draw(&mut sampler).into_iter();
+                let mut sampler =
+                    FaultSampler::new(scope, planned.variant, &victim, scope.reaction());
+                let drawn = planned.fault.draw(&mut sampler).into_iter();
                 faults.extend(drawn.map(|fault| ScheduledFault { at, ..fault }));
             }
         }
@@ -477,13 +479,13 @@ impl Swarm {
             && self.choices.iter().any(|choice| round::weight_as_probe(choice) > 0)
     }
 
-    fn steps(&self) -> impl Iterator<Item = &RoundStep> {
-        self.rounds.iter().flat_map(|round| &round.steps)
+    fn round_faults(&self) -> impl Iterator<Item = &RoundFault> {
+        self.rounds.iter().flat_map(|round| &round.round_faults)
     }
 
     /// The events, such as an election or a commit, for which this seed's planned faults wait.
     pub fn triggers(&self) -> impl Iterator<Item = Trigger> {
-        self.steps().filter_map(|step| step.trigger)
+        self.round_faults().filter_map(|planned| planned.trigger)
     }
 
     /// Describes this seed's plan for the user. Each round (a sequence of faults) gets a line such

@@ -3,7 +3,7 @@
 
 use elara_base::node::context::Machine;
 
-use crate::txn_kv::command::{TransactionId, TransactionStep};
+use crate::txn_kv::command::{Access, TransactionId};
 use crate::txn_kv::store::{ALREADY_FINISHED, CommandResult, Store};
 
 impl Store {
@@ -11,7 +11,7 @@ impl Store {
     pub(super) fn execute_at_once(
         &mut self,
         id: TransactionId,
-        steps: &[TransactionStep],
+        accesses: &[Access],
         machine: &mut Machine<'_>,
     ) -> CommandResult {
         if self.transactions.has_ended(&id) {
@@ -19,7 +19,7 @@ impl Store {
         }
 
         // No participants are listed, because nobody will have to recover this transaction.
-        let executed = self.lock_and_execute(steps, &[], machine);
+        let executed = self.lock_and_execute(accesses, &[], machine);
         match self.record_vote(id, executed) {
             CommandResult::Yes(at, results) => {
                 self.finish(id, Some(at), machine);

@@ -10,7 +10,7 @@ use elara_base::primitives::sorted::SortedSet;
 use crate::histories::ordering::classes::{ClassId, Classes, Precondition, StateId};
 use crate::histories::ordering::frontier::{Frontier, RealTime};
 use crate::histories::ordering::memo::{Memo, UseCounts};
-use crate::histories::ordering::optional::{Group, Optional};
+use crate::histories::ordering::optional::{Optional, Pool};
 use crate::histories::ordering::reachability::Reachability;
 use crate::histories::ordering::recording::Call;
 use crate::histories::ordering::search::{Choice, ObjectState, Search};
@@ -159,9 +159,9 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
                 return Some(Choice::Required(call as u32));
             }
             let call = position_of(&self.optional_indices, line)? as u32;
-            let contains_call = |group: &Group| group.calls.binary_search(&call).is_ok();
-            let group = self.optional.groups.iter().position(contains_call)?;
-            Some(Choice::Optional(group as u32))
+            let contains_call = |pool: &Pool| pool.calls.binary_search(&call).is_ok();
+            let pool = self.optional.pools.iter().position(contains_call)?;
+            Some(Choice::Optional(pool as u32))
         };
         start.linearized.iter().filter_map(choice_of).collect()
     }
@@ -188,7 +188,7 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
         for choice in start.linearized {
             match choice {
                 Choice::Required(call) => self.place(call),
-                Choice::Optional(group) => self.take_optional(group),
+                Choice::Optional(pool) => self.take_optional(pool),
             }
         }
 
@@ -208,8 +208,8 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
     pub(super) fn linearized(&self) -> Vec<usize> {
         let deferred = self.deferred.iter().filter(|call| !self.frontier.is_remaining(**call));
         let deferred = deferred.map(|call| self.required_indices[*call as usize]);
-        let optional = self.used.iter().flat_map(|&(group, count)| {
-            let calls = &self.optional.groups[group as usize].calls;
+        let optional = self.used.iter().flat_map(|&(pool, count)| {
+            let calls = &self.optional.pools[pool as usize].calls;
             calls[..count as usize].iter().map(|call| self.optional_indices[*call as usize])
         });
         deferred.chain(optional).collect()

@@ -54,7 +54,8 @@ pub enum VictimCount {
 #[derive(Clone, Copy)]
 struct MinNodes(usize);
 
-/// The faults of one step. The list is empty if the kind is impossible in this scenario.
+/// The concrete faults of one round fault. The list is empty if the kind is impossible in this
+/// scenario.
 type Faults = Vec<ScheduledFault>;
 type Draw = fn(&mut FaultSampler<'_>) -> Faults;
 
@@ -133,7 +134,7 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
         })
     }),
     (SwarmKind::Upgrade, "upgrade", 2, SelfSelected, upgrade),
-    // The copy is made when the step begins.
+    // The copy is made when the round fault begins.
     (SwarmKind::Restore, "restore", 2, One, |sampler| {
         let age = millis(sampler.doubled(250, 4)).min(sampler.scope.span() / 4);
         let restore = ConcreteFault::Restore {

@@ -1,6 +1,6 @@
-//! Generates rounds: short sequences of faults that belong together. Each step has a kind of fault,
-//! its victims, a start and a length. Most rounds are generated step by step; [`templates`] covers
-//! situations that random steps rarely reach.
+//! Generates rounds: short sequences of faults that belong together. Each round fault has a kind of
+//! fault, its victims, a start and a length. Most rounds are generated one fault after the other;
+//! [`templates`] covers situations that random round faults rarely reach.
 //!
 //! The *reaction time* is how long the cluster needs to recover from the loss of a node. A host
 //! `has_slow_events` if it runs real programs, whose runs have time for only a few rounds.
@@ -38,43 +38,44 @@ const RESTART_BOOST: u64 = 3;
 
 /// A rolling fault visits at most this many nodes.
 const ROLLING_NODES_MAX: usize = 5;
-/// A step that waits for an election or a commit runs at most this many times in a row.
+/// A round fault that waits for an election or a commit runs at most this many times in a row.
 const REPETITIONS_MAX: u64 = 4;
 
 /// Fires at one of the next few replies.
 const UPON_REPLY: Trigger =
     Trigger::Event { filter: EventFilter::Message("reply"), node: None, nth: 3 };
 
-/// The steps of a round, in order. There is at least one.
+/// The round faults of a round, in order. There is at least one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoundPlan {
-    pub steps: Vec<RoundStep>,
+    pub round_faults: Vec<RoundFault>,
 }
 
-/// One fault of a round. The scheduler picks concrete nodes and times whenever the step runs.
+/// One fault of a round. The scheduler picks concrete nodes and times whenever the round fault
+/// runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RoundStep {
+pub struct RoundFault {
     pub fault: FaultChoice,
     /// The kind of message delay that [surrounds](super::lag::surround) the fault, if any.
     pub lag: Option<FaultChoice>,
     /// Seeds the intensity and the mode of the fault and of its lag.
     pub variant: u64,
     pub victims: Victims,
-    pub start: StepStart,
-    /// The event that the fault waits for once the step is due. A count in the trigger is an upper
-    /// bound: each execution of the step picks its own.
+    pub start: FaultStart,
+    /// The event that the fault waits for once the round fault is due. A count in the trigger is an
+    /// upper bound: each execution of the round fault picks its own.
     pub trigger: Option<Trigger>,
-    pub length: StepLength,
+    pub length: FaultLength,
 }
 
-/// The nodes that a step targets.
+/// The nodes that a round fault targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Victims {
     Leader,
     Follower,
     FormerLeader,
     Any,
-    /// The victims of the previous step.
+    /// The victims of the previous round fault.
     Same,
     /// The node after the previous victims, in round-robin order.
     Next,
@@ -85,13 +86,13 @@ pub enum Victims {
     NextMinority,
     Majority,
     All,
-    /// All, each at its own trigger: replicas often take the same step at about the same time.
+    /// All, each at its own trigger: replicas often take the same action at about the same time.
     Each,
 }
 
-/// When a step starts, relative to the previous step.
+/// When a round fault starts, relative to the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StepStart {
+pub enum FaultStart {
     /// Right after the previous fault begins.
     AtOnce,
     /// While the previous fault is active.
@@ -102,7 +103,7 @@ pub enum StepStart {
 
 /// The length of a fault, relative to the time that the cluster needs to react.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StepLength {
+pub enum FaultLength {
     /// A small fraction of the reaction time.
     Moment,
     /// Usually too short for a failover.
@@ -117,19 +118,27 @@ pub enum StepLength {
     Probe(Duration),
 }
 
-/// The position of a step in its round.
+/// The position of a round fault in its round.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum StepPosition {
+enum RoundPosition {
     First,
-    /// After another step, to whose victims it can refer.
+    /// After another round fault, to whose victims it can refer.
     FollowUp,
 }
 
-impl RoundStep {
+impl RoundFault {
     /// One planned fault, which follows the previous one at once, waits for no event, and has no
     /// message delays around it. `variant` seeds its random parameters.
-    fn plain(fault: FaultChoice, victims: Victims, length: StepLength, variant: u64) -> Self {
-        Self { fault, lag: None, variant, victims, start: StepStart::AtOnce, trigger: None, length }
+    fn plain(fault: FaultChoice, victims: Victims, length: FaultLength, variant: u64) -> Self {
+        Self {
+            fault,
+            lag: None,
+            variant,
+            victims,
+            start: FaultStart::AtOnce,
+            trigger: None,
+            length,
+        }
     }
 }
 
@@ -152,8 +161,8 @@ pub fn outage(choices: &[FaultChoice], stream: &mut Stream) -> Option<RoundPlan>
         _ => 0,
     };
     let fault = pick(choices, weight, stream)?;
-    let step = RoundStep::plain(fault, Victims::All, StepLength::Outage, stream.word());
-    Some(RoundPlan { steps: vec![step] })
+    let planned = RoundFault::plain(fault, Victims::All, FaultLength::Outage, stream.word());
+    Some(RoundPlan { round_faults: vec![planned] })
 }
 
 /// The weight of a fault kind as a way to force a failover; 0 if it is unsuitable.
@@ -172,8 +181,9 @@ pub const fn weight_as_probe(choice: &FaultChoice) -> u64 {
 /// cluster fails over. `None` if `choices` has no suitable kind of fault.
 pub fn probe(choices: &[FaultChoice], length: Duration, stream: &mut Stream) -> Option<RoundPlan> {
     let fault = pick(choices, weight_as_probe, stream)?;
-    let step = RoundStep::plain(fault, Victims::Leader, StepLength::Probe(length), stream.word());
-    Some(RoundPlan { steps: vec![step] })
+    let planned =
+        RoundFault::plain(fault, Victims::Leader, FaultLength::Probe(length), stream.word());
+    Some(RoundPlan { round_faults: vec![planned] })
 }
 
 /// Plans one short term after another: whenever a node becomes the leader, the partition changes,
@@ -191,9 +201,9 @@ pub fn partitions_at_elections(
         return None;
     }
 
-    let step = RoundStep::plain(*cut, Victims::NextMinority, StepLength::Long, stream.word());
-    let step = RoundStep { trigger: Some(Trigger::Leadership), ..step };
-    Some(RoundPlan { steps: vec![step; TERMS_PER_ROUND] })
+    let planned = RoundFault::plain(*cut, Victims::NextMinority, FaultLength::Long, stream.word());
+    let planned = RoundFault { trigger: Some(Trigger::Leadership), ..planned };
+    Some(RoundPlan { round_faults: vec![planned; TERMS_PER_ROUND] })
 }
 
 /// Plans one fault that waits for no event, for a run whose random faults have had no effect so
@@ -203,7 +213,12 @@ pub fn fallback(choices: &[FaultChoice], stream: &mut Stream) -> Option<RoundPla
         |choice: &FaultChoice| if choice.must_be_prescheduled() { 0 } else { choice.weight.pow(3) };
     let fault = pick(choices, weight, stream)?;
     Some(RoundPlan {
-        steps: vec![RoundStep::plain(fault, Victims::Any, StepLength::Medium, stream.word())],
+        round_faults: vec![RoundFault::plain(
+            fault,
+            Victims::Any,
+            FaultLength::Medium,
+            stream.word(),
+        )],
     })
 }
 
@@ -292,47 +307,49 @@ impl RoundGenerator<'_> {
         &mut self,
         kind: SwarmKind,
         victims: Victims,
-        length: StepLength,
-    ) -> Option<RoundStep> {
+        length: FaultLength,
+    ) -> Option<RoundFault> {
         let choice = self.choices.iter().find(|choice| choice.kind == kind)?;
-        Some(RoundStep::plain(*choice, victims, length, self.stream.word()))
+        Some(RoundFault::plain(*choice, victims, length, self.stream.word()))
     }
 
     /// Plans a lone fault of the kind `enabled[index]`, with random victims and a random length.
     fn single_fault(&mut self, index: usize) -> RoundPlan {
         let fault = self.enabled[index];
         let victims =
-            if self.one_in(2) { Victims::Any } else { self.victims(fault, StepPosition::First) };
+            if self.one_in(2) { Victims::Any } else { self.victims(fault, RoundPosition::First) };
         let length = self.length(fault, victims);
-        RoundPlan { steps: vec![RoundStep::plain(fault, victims, length, self.stream.word())] }
+        RoundPlan {
+            round_faults: vec![RoundFault::plain(fault, victims, length, self.stream.word())],
+        }
     }
 
     /// Generates a *round*, a short sequence of faults: perhaps one that weakens a node, then the
     /// main fault `enabled[index]`, and up to two kinds of follow-up faults.
     fn round(&mut self, index: usize) -> RoundPlan {
-        let mut steps = Vec::new();
+        let mut round_faults = Vec::new();
         if self.one_in(WEAKNESS_ONE_IN)
             && let Some(weakness) =
                 pick(self.choices, FaultChoice::weight_as_opening_fault, self.stream)
         {
-            let victims = self.victims(weakness, StepPosition::First);
+            let victims = self.victims(weakness, RoundPosition::First);
             let variant = self.stream.word();
-            let length = if self.one_in(3) { StepLength::Long } else { StepLength::Medium };
-            steps.push(RoundStep::plain(weakness, victims, length, variant));
+            let length = if self.one_in(3) { FaultLength::Long } else { FaultLength::Medium };
+            round_faults.push(RoundFault::plain(weakness, victims, length, variant));
         }
 
-        steps.push(self.step(self.enabled[index], steps.last()));
+        round_faults.push(self.round_fault(self.enabled[index], round_faults.last()));
 
         let weight_of_two = if self.scope.system.host.has_slow_events() { 1 } else { 3 };
         // Each pair is a number of follow-ups and its weight.
         let follow_ups = choose(self.stream, &[(0, 4), (1, 3), (2, weight_of_two)]);
         for _ in 0..follow_ups {
             let fault = self.stream.one_of(&self.enabled);
-            let step = self.step(fault, steps.last());
+            let planned = self.round_fault(fault, round_faults.last());
 
             // A rolling fault visits all nodes, and one that waits for a leader meets several.
-            let times = match (step.victims, step.trigger) {
-                (Victims::Next, _) if step.start == StepStart::Afterwards => {
+            let times = match (planned.victims, planned.trigger) {
+                (Victims::Next, _) if planned.start == FaultStart::Afterwards => {
                     self.scope.cluster.exposed().len().clamp(2, ROLLING_NODES_MAX) - 1
                 }
                 (_, Some(Trigger::Leadership | Trigger::Election | Trigger::Commit)) => {
@@ -340,50 +357,51 @@ impl RoundGenerator<'_> {
                 }
                 _ => 1,
             };
-            steps.extend(std::iter::repeat_n(step, times));
+            round_faults.extend(std::iter::repeat_n(planned, times));
         }
-        RoundPlan { steps }
+        RoundPlan { round_faults }
     }
 
     /// Plans one fault of a sequence, after `previous`. Its start, its victims and its trigger (the
     /// event that it waits for) are picked at random, and then adjusted to fit together.
-    fn step(&mut self, fault: FaultChoice, previous: Option<&RoundStep>) -> RoundStep {
+    fn round_fault(&mut self, fault: FaultChoice, previous: Option<&RoundFault>) -> RoundFault {
         let position =
-            if previous.is_some() { StepPosition::FollowUp } else { StepPosition::First };
+            if previous.is_some() { RoundPosition::FollowUp } else { RoundPosition::First };
         let victims = self.victims(fault, position);
         let length = self.length(fault, victims);
-        let mut step = RoundStep::plain(fault, victims, length, self.stream.word());
+        let mut planned = RoundFault::plain(fault, victims, length, self.stream.word());
         if previous.is_some() {
-            step.start = choose(
+            planned.start = choose(
                 self.stream,
-                &[(StepStart::AtOnce, 1), (StepStart::Meanwhile, 4), (StepStart::Afterwards, 4)],
+                &[(FaultStart::AtOnce, 1), (FaultStart::Meanwhile, 4), (FaultStart::Afterwards, 4)],
             );
         }
 
-        // The restore of an older disk begins later than its step, so it cannot wait for a trigger.
+        // The restore of an older disk begins later than its round fault, so it cannot wait for a
+        // trigger.
         if fault.kind != SwarmKind::Restore {
-            step.trigger = self.trigger(fault, previous);
+            planned.trigger = self.trigger(fault, previous);
         }
 
         // A fault that waits for the cluster's reaction to the previous fault must be armed at
         // once.
         let awaits_reaction = matches!(
-            step.trigger,
+            planned.trigger,
             Some(Trigger::Leadership | Trigger::Election | Trigger::Recovery)
         );
         if awaits_reaction {
-            step.start = StepStart::AtOnce;
-            // A step that targets the leader first waits until there is one, and would then miss
-            // the election. So it targets the next node instead.
+            planned.start = FaultStart::AtOnce;
+            // A round fault that targets the leader first waits until there is one, and would then
+            // miss the election. So it targets the next node instead.
             if victims == Victims::Leader {
-                step.victims = Victims::Next;
+                planned.victims = Victims::Next;
             }
         }
 
         // If any node can fire the trigger, the fault mostly hits the node that does.
         let fires_on_any_node = awaits_reaction
             || matches!(
-                step.trigger,
+                planned.trigger,
                 Some(
                     Trigger::Commit | Trigger::Event { filter: EventFilter::CoveragePoint(_), .. }
                 )
@@ -391,13 +409,13 @@ impl RoundGenerator<'_> {
         let has_few_victims = !matches!(victims, Victims::Majority | Victims::All)
             && fault.count != VictimCount::SelfSelected;
         if fires_on_any_node && has_few_victims && !self.one_in(3) {
-            step.victims = Victims::TriggerNode;
+            planned.victims = Victims::TriggerNode;
         }
 
         let has_file_trigger =
-            matches!(step.trigger, Some(Trigger::Event { filter: EventFilter::File(..), .. }));
+            matches!(planned.trigger, Some(Trigger::Event { filter: EventFilter::File(..), .. }));
         if has_file_trigger && fault.count == VictimCount::Any && self.one_in(2) {
-            return RoundStep { victims: Victims::Each, ..step };
+            return RoundFault { victims: Victims::Each, ..planned };
         }
 
         // Add a lag, which delays the victims' messages, mostly to faults that leave memory intact.
@@ -405,17 +423,17 @@ impl RoundGenerator<'_> {
         let keeps_memory = [SwarmKind::Pause, SwarmKind::Freeze].contains(&fault.kind);
         let lag_chance_eighths = if keeps_memory { 6 } else { 1 };
         if has_few_victims && self.stream.below(8) < lag_chance_eighths {
-            step.lag = pick(self.choices, |choice| weight_if(choice.delays(), 1), self.stream);
+            planned.lag = pick(self.choices, |choice| weight_if(choice.delays(), 1), self.stream);
             // The lag already puts messages in flight, so the fault need not wait for activity.
-            if step.lag.is_some() && !fires_on_any_node {
-                step.trigger = None;
+            if planned.lag.is_some() && !fires_on_any_node {
+                planned.trigger = None;
             }
         }
-        step
+        planned
     }
 
     /// Picks by weight which nodes a fault will hit, such as "the leader".
-    fn victims(&mut self, fault: FaultChoice, position: StepPosition) -> Victims {
+    fn victims(&mut self, fault: FaultChoice, position: RoundPosition) -> Victims {
         let minority_weight = match fault.count {
             VictimCount::All | VictimCount::SelfSelected => return Victims::All,
             VictimCount::Majority => return Victims::Majority,
@@ -427,7 +445,7 @@ impl RoundGenerator<'_> {
         let all_weight = if fault.kind == SwarmKind::Crash { 10 } else { 4 };
         let allows_many = fault.count == VictimCount::Any;
         let has_roles = self.scope.reports_role(Role::Leader);
-        let is_follow_up = position == StepPosition::FollowUp;
+        let is_follow_up = position == RoundPosition::FollowUp;
 
         let weights = [
             (Victims::Leader, weight_if(has_roles, 10)),
@@ -444,8 +462,8 @@ impl RoundGenerator<'_> {
     }
 
     /// Picks by weight how long a fault lasts, relative to the time that a failover takes.
-    fn length(&mut self, fault: FaultChoice, victims: Victims) -> StepLength {
-        use StepLength::{Long, Medium, Moment, Short};
+    fn length(&mut self, fault: FaultChoice, victims: Victims) -> FaultLength {
+        use FaultLength::{Long, Medium, Moment, Short};
 
         let hits_most_nodes =
             matches!(victims, Victims::All | Victims::Majority) || self.scope.cluster.size() == 1;
@@ -465,13 +483,14 @@ impl RoundGenerator<'_> {
     /// Picks by weight the event that a fault waits for, such as an election; `None` if it does not
     /// wait. A count in the trigger is an upper bound: `DiskOperation(32)` stands for a random one
     /// of the next 32 disk operations.
-    fn trigger(&mut self, fault: FaultChoice, previous: Option<&RoundStep>) -> Option<Trigger> {
+    fn trigger(&mut self, fault: FaultChoice, previous: Option<&RoundFault>) -> Option<Trigger> {
         let scope = self.scope;
         let is_black_box = scope.system.host.is_black_box();
         let has_claims = scope.system.host.has_claims();
         let restarts = fault.restarts();
 
-        // A step waits for an election or a recovery only if the step before it may cause one.
+        // A round fault waits for an election or a recovery only if the one before it may
+        // cause one.
         let may_depose = previous.is_some_and(|previous| {
             (previous.fault.silences() || previous.fault.is_partition)
                 && previous.victims != Victims::Follower
@@ -513,12 +532,12 @@ const fn weight_if(is_possible: bool, weight: u64) -> u64 {
 impl fmt::Display for RoundPlan {
     /// For example: `crash (the leader, short); afterwards 2 times pause (the next node, long)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, same) in self.steps.chunk_by(PartialEq::eq).enumerate() {
+        for (index, same) in self.round_faults.chunk_by(PartialEq::eq).enumerate() {
             f.write_str(match same[0].start {
                 _ if index == 0 => "",
-                StepStart::AtOnce => "; then ",
-                StepStart::Meanwhile => "; meanwhile ",
-                StepStart::Afterwards => "; afterwards ",
+                FaultStart::AtOnce => "; then ",
+                FaultStart::Meanwhile => "; meanwhile ",
+                FaultStart::Afterwards => "; afterwards ",
             })?;
             if same.len() > 1 {
                 write!(f, "{} times ", same.len())?;
@@ -529,7 +548,7 @@ impl fmt::Display for RoundPlan {
     }
 }
 
-impl fmt::Display for RoundStep {
+impl fmt::Display for RoundFault {
     /// For example: `pause and slow-link (the leader, medium, upon a commit)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let victims = match self.victims {
@@ -551,11 +570,11 @@ impl fmt::Display for RoundStep {
             Victims::Each => "each node",
         };
         let length = match self.length {
-            StepLength::Moment => "for a moment",
-            StepLength::Short => "short",
-            StepLength::Medium => "medium",
-            StepLength::Long => "long",
-            StepLength::Outage | StepLength::Probe(_) => "very long",
+            FaultLength::Moment => "for a moment",
+            FaultLength::Short => "short",
+            FaultLength::Medium => "medium",
+            FaultLength::Long => "long",
+            FaultLength::Outage | FaultLength::Probe(_) => "very long",
         };
         let lag = self.lag.map(|lag| format!(" and {}", lag.name)).unwrap_or_default();
         write!(f, "{}{lag} ({victims}, {length}", self.fault.name)?;

@@ -11,9 +11,10 @@ use elara_base::system::HostProfile;
 use crate::world::fault::{ConcreteFault, ScheduledFault, Target};
 use crate::world::nemesis::swarm::{SwarmScope, stream_of};
 
-/// Samples the parameters of one step's faults.
+/// Samples the parameters of one round fault's faults.
 pub struct FaultSampler<'a> {
-    /// Yields the same numbers whenever the step runs, so a seed keeps its intensities and modes.
+    /// Yields the same numbers whenever the round fault runs, so a seed keeps its intensities and
+    /// modes.
     pub stream: Stream,
     pub scope: &'a SwarmScope,
     /// An empty list stands for the node on which the trigger fires.

@@ -1,5 +1,5 @@
 //! Runs the rounds of a swarm at the pace of the cluster. A *swarm* is one seed's plan of random
-//! faults, a *round* is a short sequence of faults in it, and a *step* is one fault of a round.
+//! faults, and a *round* is a short sequence of faults in it.
 //!
 //! The scheduler polls the cluster several times per *reaction time*: the time that the cluster
 //! needs to recover from the loss of a node. It keeps measuring that time, because a fault that is
@@ -23,7 +23,7 @@ use crate::world::nemesis::STREAM_IDS_PER_GENERATOR;
 use crate::world::nemesis::swarm::kinds::VictimCount;
 use crate::world::nemesis::swarm::lag;
 use crate::world::nemesis::swarm::overtime::{FailoverSearch, Overtime};
-use crate::world::nemesis::swarm::round::{self, RoundStep, StepLength, StepStart, Victims};
+use crate::world::nemesis::swarm::round::{self, FaultLength, FaultStart, RoundFault, Victims};
 use crate::world::nemesis::swarm::sampler::FaultSampler;
 use crate::world::nemesis::swarm::{Pace, Swarm, stream_of};
 
@@ -33,7 +33,7 @@ const ROUNDS_MAX: u32 = 200;
 /// The longest wait for clients to be served again, in reaction times.
 const RECOVERY_TIMEOUT_REACTIONS: u32 = 8;
 /// The longest wait for a leader or a trigger, in reaction times.
-const STEP_TIMEOUT_REACTIONS: u32 = 2;
+const FAULT_TIMEOUT_REACTIONS: u32 = 2;
 
 /// The polling rate while the scheduler waits for the cluster.
 const POLLS_PER_REACTION: u32 = 16;
@@ -62,7 +62,8 @@ pub struct ClusterView<'a> {
     /// The oldest among the active clients' latest answered invocations. Clients that have never
     /// had an answer are ignored.
     pub served: Option<Instant>,
-    /// The start and the nodes of the latest step's main fault; `None` until that fault begins.
+    /// The start and the nodes of the latest round fault's main fault; `None` until that fault
+    /// begins.
     pub last_fault: Option<(Instant, &'a [NodeId])>,
     /// The time until the last timer of any node fires, if the timers are those of the protocol.
     pub longest_timer: Option<Duration>,
@@ -77,21 +78,22 @@ pub struct ClusterView<'a> {
 enum Wait {
     /// Clients are served again, after faults that end at this time.
     Recovery(Instant),
-    /// The next step becomes due at this time.
-    Step(Instant),
-    /// The main fault of this step begins. It is due at this time, but may wait for a trigger.
-    FaultStart(Instant, RoundStep),
+    /// The next round fault becomes due at this time.
+    NextFault(Instant),
+    /// The main fault of this round fault begins. It is due at this time, but may wait for a
+    /// trigger.
+    MainFault(Instant, RoundFault),
 }
 
 impl Wait {
     /// The time before which there is nothing to do.
     const fn due(self) -> Instant {
-        let (Self::Recovery(due) | Self::Step(due) | Self::FaultStart(due, _)) = self;
+        let (Self::Recovery(due) | Self::NextFault(due) | Self::MainFault(due, _)) = self;
         due
     }
 }
 
-/// Turns a swarm's rounds into scheduled faults, one step at a time.
+/// Turns a swarm's rounds into scheduled faults, one round fault at a time.
 pub struct RoundScheduler {
     swarm: Swarm,
     stream: Stream,
@@ -104,13 +106,13 @@ pub struct RoundScheduler {
     overtime: Option<Overtime>,
     rounds_begun: u32,
     /// The rest of the current round.
-    steps: VecDeque<RoundStep>,
-    /// The victims of the latest step.
+    round_faults: VecDeque<RoundFault>,
+    /// The victims of the latest round fault.
     victims: Vec<NodeId>,
-    /// The length of the latest step's main fault.
+    /// The length of the latest round fault's main fault.
     fault_length: Duration,
-    /// The length of the latest step's longest fault, which may be a message delay.
-    step_length: Duration,
+    /// The length of the latest round fault's longest fault, which may be a message delay.
+    longest_length: Duration,
     /// The end of the last fault so far.
     busy_until: Instant,
     /// Whether a node may have stopped itself for a disk error in this round.
@@ -132,10 +134,10 @@ impl RoundScheduler {
             reaction_prior: swarm.scope.reaction(),
             overtime: swarm.may_force_failover().then(|| Overtime::new(swarm.scope.window.from)),
             rounds_begun: 0,
-            steps: VecDeque::new(),
+            round_faults: VecDeque::new(),
             victims: Vec::new(),
             fault_length: Duration::ZERO,
-            step_length: Duration::ZERO,
+            longest_length: Duration::ZERO,
             busy_until: Instant::ZERO,
             needs_repair: false,
             measuring: None,
@@ -168,9 +170,9 @@ impl RoundScheduler {
             _ if self.swarm.bad_network.is_some() => self.begin_bad_network(view),
             wait if view.now < wait.due() => Vec::new(),
             Wait::Recovery(since) => self.await_recovery(since, view),
-            Wait::Step(due) => self.run_step(due, view),
-            Wait::FaultStart(due, step) => {
-                self.await_fault_start(due, step, view);
+            Wait::NextFault(due) => self.run_next_fault(due, view),
+            Wait::MainFault(due, planned) => {
+                self.await_fault_start(due, planned, view);
                 Vec::new()
             }
         };
@@ -285,7 +287,7 @@ impl RoundScheduler {
             let rest = self.stream.duration(Duration::ZERO, longest);
             // This spacing keeps the number of rounds within `ROUNDS_MAX`.
             let earliest = self.swarm.scope.window.from + span / ROUNDS_MAX * self.rounds_begun;
-            self.wait = Wait::Step(earliest.max(view.now + rest));
+            self.wait = Wait::NextFault(earliest.max(view.now + rest));
             self.begin_round(view);
         }
         Vec::new()
@@ -308,71 +310,71 @@ impl RoundScheduler {
             Pace::Independent => self.stream.below(rounds.len() as u64) as usize,
             Pace::AfterRecovery | Pace::AfterFaults => self.rounds_begun as usize % rounds.len(),
         };
-        self.steps = special.unwrap_or_else(|| rounds[turn].clone()).steps.into();
-        assert!(!self.steps.is_empty(), "a round has a step");
+        self.round_faults = special.unwrap_or_else(|| rounds[turn].clone()).round_faults.into();
+        assert!(!self.round_faults.is_empty(), "a round has a fault");
         self.rounds_begun += 1;
     }
 
     /// The longest time that a planned fault waits for a leader to hit, or for its trigger.
-    fn step_timeout(&self) -> Duration {
-        (self.reaction * STEP_TIMEOUT_REACTIONS).min(self.swarm.scope.span() / 6)
+    fn fault_timeout(&self) -> Duration {
+        (self.reaction * FAULT_TIMEOUT_REACTIONS).min(self.swarm.scope.span() / 6)
     }
 
-    /// Turns the next *step*, a planned fault such as "crash the leader", into faults with concrete
-    /// nodes and lengths. Returns none while the step waits for a leader to target.
-    fn run_step(&mut self, due: Instant, view: &ClusterView<'_>) -> Vec<ScheduledFault> {
-        let mut step = self.steps[0];
+    /// Turns the next round fault, such as "crash the leader", into faults with
+    /// concrete nodes and lengths. Returns none while the round fault waits for a leader to target.
+    fn run_next_fault(&mut self, due: Instant, view: &ClusterView<'_>) -> Vec<ScheduledFault> {
+        let mut planned = self.round_faults[0];
         let lacks_leader =
-            step.victims == Victims::Leader && view.leader.is_none() && view.elected.is_some();
-        if lacks_leader && view.now < due + self.step_timeout() {
+            planned.victims == Victims::Leader && view.leader.is_none() && view.elected.is_some();
+        if lacks_leader && view.now < due + self.fault_timeout() {
             return Vec::new();
         }
-        self.steps.pop_front();
+        self.round_faults.pop_front();
 
         if !view.is_armed {
             self.overdue.clear();
         }
         // If an earlier fault still waits for the same trigger, this one does not wait. Otherwise
         // both would begin together.
-        step.trigger = step.trigger.filter(|trigger| !self.overdue.contains(trigger));
+        planned.trigger = planned.trigger.filter(|trigger| !self.overdue.contains(trigger));
 
         // Nobody replaces a leader that has a majority, so it is cut off without a wait.
         let is_cut_off = |leader| self.victims.contains(&leader) && view.now < self.busy_until;
-        if step.victims == Victims::NextMinority
+        if planned.victims == Victims::NextMinority
             && view.leader.is_some_and(|leader| !is_cut_off(leader))
         {
-            step.trigger = None;
+            planned.trigger = None;
         }
 
-        self.victims = self.find_victims(&step, view);
-        let length = self.draw_length(step.length, view.now);
+        self.victims = self.find_victims(&planned, view);
+        let length = self.draw_length(planned.length, view.now);
         let victims = self.victims.clone();
-        let faults: Vec<_> = match step.victims {
+        let faults: Vec<_> = match planned.victims {
             Victims::Each => {
-                victims.chunks(1).flat_map(|one| self.build_faults(&step, one, length)).collect()
+                victims.chunks(1).flat_map(|one| self.build_faults(&planned, one, length)).collect()
             }
-            _ => self.build_faults(&step, &victims, length),
+            _ => self.build_faults(&planned, &victims, length),
         };
         assert!(!faults.is_empty(), "rounds use only fault kinds that are possible");
 
         self.fault_length = length;
-        self.step_length =
+        self.longest_length =
             faults.iter().filter_map(|fault| fault.lasts).fold(length, Duration::max);
-        self.wait = Wait::FaultStart(view.now + faults[0].at.since(Instant::ZERO), step);
+        self.wait = Wait::MainFault(view.now + faults[0].at.since(Instant::ZERO), planned);
         self.measuring = None;
         faults
     }
 
-    /// Checks whether the fault of `step` has begun, and if so, sets the time of the next one. If
-    /// the fault should cause a failover, it also starts to measure how long the cluster takes.
-    fn await_fault_start(&mut self, due: Instant, step: RoundStep, view: &ClusterView<'_>) {
+    /// Checks whether the fault of `planned` has begun, and if so, sets the time of the next one.
+    /// If the fault should cause a failover, it also starts to measure how long the cluster takes.
+    fn await_fault_start(&mut self, due: Instant, planned: RoundFault, view: &ClusterView<'_>) {
         assert!(due <= view.now, "a fault is awaited only once it is due");
         let length = self.fault_length;
         let Some((began, nodes)) = view.last_fault else {
             // Even without a trigger, a power failure may wait for unsynced data.
-            let may_wait = step.trigger.is_some() || step.fault.cuts_power();
-            if !may_wait || due + self.step_timeout() <= view.now {
-                self.stop_waiting(due, step, view);
+            let may_wait = planned.trigger.is_some() || planned.fault.cuts_power();
+            if !may_wait || due + self.fault_timeout() <= view.now {
+                self.stop_waiting(due, planned, view);
             }
             return;
         };
@@ -381,7 +383,7 @@ impl RoundScheduler {
         if self.victims.is_empty() {
             self.victims = nodes.to_vec();
         }
-        if matches!(step.length, StepLength::Probe(_))
+        if matches!(planned.length, FaultLength::Probe(_))
             && let Some(overtime) = &mut self.overtime
         {
             overtime.on_probe(began, length);
@@ -391,48 +393,48 @@ impl RoundScheduler {
         // active. It must be the leader, unless the cluster accepts updates without reporting one.
         let needs_failover = self.swarm.pool.len() >= 3
             && self.victims.len() == 1
-            && (step.victims == Victims::Leader
+            && (planned.victims == Victims::Leader
                 || view.elected.is_none() && view.updated.is_some());
-        if needs_failover && step.fault.silences() && self.busy_until <= began {
+        if needs_failover && planned.fault.silences() && self.busy_until <= began {
             self.measuring = Some((began, began + length));
         }
-        self.busy_until = self.busy_until.max(began + self.step_length);
+        self.busy_until = self.busy_until.max(began + self.longest_length);
 
         // Anything from a whole reaction time down to 1/128 of it.
         let soon = self.reaction / (1 << self.stream.below(8));
-        let (least, most) = match self.steps.front().map(|next| next.start) {
+        let (least, most) = match self.round_faults.front().map(|next| next.start) {
             None => {
-                self.wait = Wait::Recovery(self.next_round_from(step, began));
+                self.wait = Wait::Recovery(self.next_round_from(planned, began));
                 return;
             }
-            Some(StepStart::AtOnce) => (Duration::ZERO, soon / 16),
-            Some(StepStart::Meanwhile) => (Duration::ZERO, length),
-            Some(StepStart::Afterwards) => (length, length + soon),
+            Some(FaultStart::AtOnce) => (Duration::ZERO, soon / 16),
+            Some(FaultStart::Meanwhile) => (Duration::ZERO, length),
+            Some(FaultStart::Afterwards) => (length, length + soon),
         };
-        self.wait = Wait::Step(view.now.max(began + self.stream.duration(least, most)));
+        self.wait = Wait::NextFault(view.now.max(began + self.stream.duration(least, most)));
     }
 
     /// Handles a fault that has not begun in time. If it still waits for its trigger, it stays
-    /// armed, and the step runs again without a trigger. Otherwise the round ends.
-    fn stop_waiting(&mut self, due: Instant, step: RoundStep, view: &ClusterView<'_>) {
-        self.wait = match step.trigger {
+    /// armed, and the round fault runs again without a trigger. Otherwise the round ends.
+    fn stop_waiting(&mut self, due: Instant, planned: RoundFault, view: &ClusterView<'_>) {
+        self.wait = match planned.trigger {
             Some(trigger) if view.is_armed => {
                 self.overdue.push(trigger);
-                // Without the trigger, the step's repetitions would all begin together.
-                self.steps.retain(|later| *later != step);
-                self.steps.push_front(step);
-                Wait::Step(view.now)
+                // Without the trigger, the round fault's repetitions would all begin together.
+                self.round_faults.retain(|later| *later != planned);
+                self.round_faults.push_front(planned);
+                Wait::NextFault(view.now)
             }
-            _ => Wait::Recovery(self.next_round_from(step, due)),
+            _ => Wait::Recovery(self.next_round_from(planned, due)),
         };
     }
 
-    /// The earliest start of the next *round* (sequence of faults), if `step`, the last of this
+    /// The earliest start of the next *round* (sequence of faults), if `planned`, the last of this
     /// one, was due at `began`. Only at the `Independent` pace may rounds overlap.
-    fn next_round_from(&self, step: RoundStep, began: Instant) -> Instant {
+    fn next_round_from(&self, planned: RoundFault, began: Instant) -> Instant {
         // Even independent rounds wait for the end of a probe or an outage, and for the last disk
         // error, after which stopped nodes are restarted.
-        let is_long = matches!(step.length, StepLength::Probe(_) | StepLength::Outage);
+        let is_long = matches!(planned.length, FaultLength::Probe(_) | FaultLength::Outage);
         if self.swarm.pace == Pace::Independent && !is_long && !self.needs_repair {
             began
         } else {
@@ -441,21 +443,21 @@ impl RoundScheduler {
     }
 
     /// Builds the concrete faults for a planned one: the main fault first, then any message delays
-    /// or heal that go with it. Their times count from the start of `step`.
+    /// or heal that go with it. Their times count from the start of `planned`.
     fn build_faults(
         &mut self,
-        step: &RoundStep,
+        planned: &RoundFault,
         victims: &[NodeId],
         length: Duration,
     ) -> Vec<ScheduledFault> {
-        let trigger = step.trigger.map(|trigger| self.resolve_trigger(trigger, victims));
-        let mut sampler = FaultSampler::new(&self.swarm.scope, step.variant, victims, length);
-        let mut faults = step.fault.draw(&mut sampler);
-        if let Some(kind) = step.lag {
+        let trigger = planned.trigger.map(|trigger| self.resolve_trigger(trigger, victims));
+        let mut sampler = FaultSampler::new(&self.swarm.scope, planned.variant, victims, length);
+        let mut faults = planned.fault.draw(&mut sampler);
+        if let Some(kind) = planned.lag {
             lag::surround(&mut faults, kind, &sampler, trigger.is_some());
         }
 
-        if step.victims == Victims::NextMinority {
+        if planned.victims == Victims::NextMinority {
             // The old partition ends first.
             faults[0].at = faults[0].at + Duration::from_nanos(1);
             faults.push(ScheduledFault::new(
@@ -480,17 +482,17 @@ impl RoundScheduler {
         faults
     }
 
-    /// Selects the victims of a step. An empty list stands for the node on which the trigger fires.
-    /// If no node has the requested role, a random node is selected.
-    fn find_victims(&mut self, step: &RoundStep, view: &ClusterView<'_>) -> Vec<NodeId> {
+    /// Selects the victims of a round fault. An empty list stands for the node on which the trigger
+    /// fires. If no node has the requested role, a random node is selected.
+    fn find_victims(&mut self, planned: &RoundFault, view: &ClusterView<'_>) -> Vec<NodeId> {
         // Most victims come from the seed's pool, which may hold only one kind of server. `exposed`
         // has all nodes that random faults may hit.
         let exposed = || self.swarm.scope.cluster.exposed();
-        let (mut nodes, victims) = match step.fault.count {
+        let (mut nodes, victims) = match planned.fault.count {
             VictimCount::All | VictimCount::SelfSelected => return exposed(),
             VictimCount::Majority => (exposed(), Victims::Majority),
-            _ if matches!(step.length, StepLength::Probe(_)) => (exposed(), step.victims),
-            _ => (self.swarm.pool.clone(), step.victims),
+            _ if matches!(planned.length, FaultLength::Probe(_)) => (exposed(), planned.victims),
+            _ => (self.swarm.pool.clone(), planned.victims),
         };
         let last = self.victims.last();
         let next = *nodes.iter().find(|node| Some(*node) > last).unwrap_or(&nodes[0]);
@@ -506,14 +508,14 @@ impl RoundScheduler {
             Victims::Next => node == next,
             Victims::Minority if includes_leader => is_leader(node),
             // The next leader comes from the other side of the current partition.
-            Victims::NextMinority if step.trigger.is_some() => !self.victims.contains(&node),
+            Victims::NextMinority if planned.trigger.is_some() => !self.victims.contains(&node),
             Victims::Leader | Victims::NextMinority => is_leader(node),
             _ => true,
         };
         nodes.sort_by_key(|&node| !is_preferred(node));
 
         nodes.truncate(match victims {
-            Victims::TriggerNode if step.trigger.is_some() => 0,
+            Victims::TriggerNode if planned.trigger.is_some() => 0,
             Victims::Minority | Victims::NextMinority => ((nodes.len() - 1) / 2).max(1),
             Victims::Majority => nodes.len() / 2 + 1,
             Victims::All | Victims::Each => nodes.len(),
@@ -525,16 +527,16 @@ impl RoundScheduler {
 
     /// Picks a random duration for a relative length such as `Short`. Most lengths scale with the
     /// *reaction time*: how long the cluster needs to recover from the loss of a node.
-    fn draw_length(&mut self, length: StepLength, now: Instant) -> Duration {
+    fn draw_length(&mut self, length: FaultLength, now: Instant) -> Duration {
         let reaction = self.reaction;
         let scope = &self.swarm.scope;
         let (least, most) = match length {
-            StepLength::Moment => (reaction / 1_000, reaction / (16 << self.stream.below(4))),
-            StepLength::Short => (reaction / 8, reaction),
-            StepLength::Medium => (reaction, reaction * 5 / 2),
-            StepLength::Long => (reaction * 5 / 2, reaction * 8),
-            StepLength::Probe(length) => return self.stream.duration(length, length * 9 / 8),
-            StepLength::Outage => {
+            FaultLength::Moment => (reaction / 1_000, reaction / (16 << self.stream.below(4))),
+            FaultLength::Short => (reaction / 8, reaction),
+            FaultLength::Medium => (reaction, reaction * 5 / 2),
+            FaultLength::Long => (reaction * 5 / 2, reaction * 8),
+            FaultLength::Probe(length) => return self.stream.duration(length, length * 9 / 8),
+            FaultLength::Outage => {
                 let (_, whole) = self.swarm.outage.as_ref().expect("the round is its outage");
                 let left = scope.window.to.since(now);
                 let length = if *whole < left { *whole } else { scope.span() / 2 };

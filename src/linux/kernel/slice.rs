@@ -1,4 +1,5 @@
-//! The turn of a thread: it runs, makes a call, gets the result and its signals, and runs again.
+//! The time slice of a thread: it runs, makes a call, gets the result and its signals, and runs
+//! again.
 //!
 //! # Why time passes
 //!
@@ -68,8 +69,8 @@ impl Kernel {
         is_due && !self.process(thread.process).is_stopped
     }
 
-    /// Runs a thread until it blocks or ends, or until the scheduler ends its turn.
-    pub(super) fn run_turn(&mut self, mut tid: Pid, machine: &mut Machine<'_>) {
+    /// Runs a thread until it blocks or ends, or until the scheduler ends its slice.
+    pub(super) fn run_slice(&mut self, mut tid: Pid, machine: &mut Machine<'_>) {
         loop {
             match std::mem::replace(&mut self.thread_mut(tid).state, ThreadState::Running) {
                 ThreadState::Blocked { request, progress, .. } => {
@@ -87,8 +88,8 @@ impl Kernel {
                 matches!(thread.state, ThreadState::Running) && self.is_runnable(thread)
             };
             if !self.threads.get(&tid).is_some_and(is_running)
-                || !self.may_continue_step(machine)
-                || !self.scheduler.continues_turn(tid)
+                || !self.may_continue_turn(machine)
+                || !self.scheduler.continues_slice(tid)
             {
                 return;
             }

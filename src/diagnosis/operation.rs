@@ -1,5 +1,5 @@
-//! The steps of a subject: its changes of the disk, its syncs, and its acknowledgements. Power may
-//! fail after each.
+//! The operations of a subject: its changes of the disk, its syncs, and its acknowledgements. Power
+//! may fail after each.
 
 use std::fmt;
 use std::num::NonZeroUsize;
@@ -12,11 +12,11 @@ use elara_base::words::losses::shown_path;
 use elara_base::words::{count_of, with_thousands_separators};
 use serde::{Deserialize, Serialize};
 
-/// One step.
+/// One operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DiskStep {
+pub struct DiskOperation {
     /// Its kind.
-    pub kind: DiskStepKind,
+    pub kind: DiskOperationKind,
     /// The file or the directory; after a rename, the old path. Empty for the root, and for an
     /// acknowledgement.
     pub path: String,
@@ -37,9 +37,9 @@ pub struct DiskStep {
     pub short_at: Option<u64>,
 }
 
-/// The kind of a [`DiskStep`].
+/// The kind of a [`DiskOperation`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DiskStepKind {
+pub enum DiskOperationKind {
     /// A name, a length or an attribute changes.
     Change(ChangeKind),
     /// Bytes are written to the cache.
@@ -48,7 +48,7 @@ pub enum DiskStepKind {
     Sync,
     /// The sync of a directory ends.
     SyncDirectory,
-    /// A file is closed. That is a step only if it fails.
+    /// A file is closed. That is an operation only if it fails.
     Close,
     /// The subject prints, replies or sends. The text is a clause in the past tense:
     /// `printed "ok 7"`, "acknowledged write 7".
@@ -57,8 +57,8 @@ pub enum DiskStepKind {
     Send(String),
 }
 
-impl DiskStep {
-    /// The step of a disk operation, as a trace has it. `None` if it changes nothing.
+impl DiskOperation {
+    /// The operation of a call to the disk, as a trace has it. `None` if it changes nothing.
     #[must_use]
     pub fn of_operation(
         action: DiskAction,
@@ -67,17 +67,17 @@ impl DiskStep {
     ) -> Option<Self> {
         let kind = match (action, file.effect.change) {
             _ if error.is_some_and(|error| !error.is_fault()) => return None,
-            (_, Some(change)) => DiskStepKind::Change(change),
-            (DiskAction::Write, _) => DiskStepKind::Write,
-            (DiskAction::Sync, _) => DiskStepKind::Sync,
-            (DiskAction::SyncDirectory, _) => DiskStepKind::SyncDirectory,
+            (_, Some(change)) => DiskOperationKind::Change(change),
+            (DiskAction::Write, _) => DiskOperationKind::Write,
+            (DiskAction::Sync, _) => DiskOperationKind::Sync,
+            (DiskAction::SyncDirectory, _) => DiskOperationKind::SyncDirectory,
             _ => return None,
         };
         Some(Self::of_call(kind, error, file))
     }
 
-    /// The step of a call on this file, which has failed with `error` if there is one.
-    pub fn of_call(kind: DiskStepKind, error: Option<DiskError>, file: &DiskFile) -> Self {
+    /// The operation of a call on this file, which has failed with `error` if there is one.
+    pub fn of_call(kind: DiskOperationKind, error: Option<DiskError>, file: &DiskFile) -> Self {
         Self {
             kind,
             path: file.path.clone(),
@@ -93,10 +93,10 @@ impl DiskStep {
     /// Whether it is an acknowledgement, and so no call of the disk.
     #[must_use]
     pub const fn is_acknowledgement(&self) -> bool {
-        matches!(self.kind, DiskStepKind::Acknowledge(_) | DiskStepKind::Send(_))
+        matches!(self.kind, DiskOperationKind::Acknowledge(_) | DiskOperationKind::Send(_))
     }
 
-    /// Whether it is the same kind of step as another one, on the same path.
+    /// Whether it is the same kind of operation as another one, on the same path.
     #[must_use]
     pub fn repeats(&self, other: &Self) -> bool {
         self.kind == other.kind && self.path == other.path
@@ -107,12 +107,12 @@ impl DiskStep {
     pub fn is_hit_by(&self, loss: &Loss, unsynced: &Unsynced) -> bool {
         let overlaps =
             |lost: Range<u64>| lost.start < self.bytes.end && self.bytes.start < lost.end;
-        self.kind == DiskStepKind::Write
+        self.kind == DiskOperationKind::Write
             && unsynced.file_of(loss).is_some_and(|file| Some(file.inode) == self.inode)
             && loss.part.bytes().is_some_and(overlaps)
     }
 
-    /// The step as a clause in the past tense, such as "renamed a to b".
+    /// The operation as a clause in the past tense, such as "renamed a to b".
     #[must_use]
     pub fn clause(&self) -> String {
         let path = self.shown_path();
@@ -126,58 +126,64 @@ impl DiskStep {
         if let Some(error) = self.error {
             let code = if error == DiskError::Full { "ENOSPC" } else { "EIO" };
             return match self.kind {
-                DiskStepKind::Change(ChangeKind::Rename) => {
+                DiskOperationKind::Change(ChangeKind::Rename) => {
                     format!("got {code} from the rename of {path} to {new_path}")
                 }
-                DiskStepKind::Change(_) => format!("got {code} from the {}", self.description()),
+                DiskOperationKind::Change(_) => {
+                    format!("got {code} from the {}", self.description())
+                }
                 _ => format!("got {code} from a {}", self.description()),
             };
         }
 
         match &self.kind {
-            DiskStepKind::Change(ChangeKind::Create) => format!("created {path}"),
-            DiskStepKind::Change(ChangeKind::MakeDirectory) => {
+            DiskOperationKind::Change(ChangeKind::Create) => format!("created {path}"),
+            DiskOperationKind::Change(ChangeKind::MakeDirectory) => {
                 format!("created the directory {path}")
             }
-            DiskStepKind::Change(ChangeKind::Link) => format!("created the link {path}"),
-            DiskStepKind::Change(ChangeKind::Rename) => format!("renamed {path} to {new_path}"),
-            DiskStepKind::Change(ChangeKind::Exchange) => {
+            DiskOperationKind::Change(ChangeKind::Link) => format!("created the link {path}"),
+            DiskOperationKind::Change(ChangeKind::Rename) => {
+                format!("renamed {path} to {new_path}")
+            }
+            DiskOperationKind::Change(ChangeKind::Exchange) => {
                 format!("exchanged {path} and {new_path}")
             }
-            DiskStepKind::Change(ChangeKind::Remove) => format!("removed {path}"),
-            DiskStepKind::Change(ChangeKind::Resize) => {
+            DiskOperationKind::Change(ChangeKind::Remove) => format!("removed {path}"),
+            DiskOperationKind::Change(ChangeKind::Resize) => {
                 format!("set the length of {path} to {}", count_of(self.bytes.start, "byte"))
             }
-            DiskStepKind::Change(ChangeKind::Attribute(kind)) => {
+            DiskOperationKind::Change(ChangeKind::Attribute(kind)) => {
                 format!("changed {} of {path}", kind.noun())
             }
-            DiskStepKind::Write if self.bytes.start == 0 => format!("wrote {size} to {path}"),
-            DiskStepKind::Write => format!("wrote {size} to {path} at offset {offset}"),
-            DiskStepKind::Sync if self.bytes.is_empty() => format!("synced {path}"),
-            DiskStepKind::Sync => format!("synced only {size} of {path} at offset {offset}"),
-            DiskStepKind::SyncDirectory => format!("synced {}", directory_name(&self.path)),
-            DiskStepKind::Close => format!("closed {path}"),
-            DiskStepKind::Acknowledge(clause) | DiskStepKind::Send(clause) => clause.clone(),
+            DiskOperationKind::Write if self.bytes.start == 0 => format!("wrote {size} to {path}"),
+            DiskOperationKind::Write => format!("wrote {size} to {path} at offset {offset}"),
+            DiskOperationKind::Sync if self.bytes.is_empty() => format!("synced {path}"),
+            DiskOperationKind::Sync => format!("synced only {size} of {path} at offset {offset}"),
+            DiskOperationKind::SyncDirectory => format!("synced {}", directory_name(&self.path)),
+            DiskOperationKind::Close => format!("closed {path}"),
+            DiskOperationKind::Acknowledge(clause) | DiskOperationKind::Send(clause) => {
+                clause.clone()
+            }
         }
     }
 
-    /// The kind of the step as a noun, such as "rename".
+    /// The kind of the operation as a noun, such as "rename".
     #[must_use]
     pub const fn noun(&self) -> &'static str {
         match self.kind {
-            DiskStepKind::Change(
+            DiskOperationKind::Change(
                 ChangeKind::Create | ChangeKind::MakeDirectory | ChangeKind::Link,
             ) => "creation",
-            DiskStepKind::Change(ChangeKind::Rename) => "rename",
-            DiskStepKind::Change(ChangeKind::Exchange) => "exchange",
-            DiskStepKind::Change(ChangeKind::Remove) => "removal",
-            DiskStepKind::Change(ChangeKind::Resize) => "change of length",
-            DiskStepKind::Change(ChangeKind::Attribute(_)) => "change of an attribute",
-            DiskStepKind::Write => "write",
-            DiskStepKind::Close => "close",
-            DiskStepKind::Sync | DiskStepKind::SyncDirectory => "sync",
-            DiskStepKind::Acknowledge(_) => "acknowledgement",
-            DiskStepKind::Send(_) => "message",
+            DiskOperationKind::Change(ChangeKind::Rename) => "rename",
+            DiskOperationKind::Change(ChangeKind::Exchange) => "exchange",
+            DiskOperationKind::Change(ChangeKind::Remove) => "removal",
+            DiskOperationKind::Change(ChangeKind::Resize) => "change of length",
+            DiskOperationKind::Change(ChangeKind::Attribute(_)) => "change of an attribute",
+            DiskOperationKind::Write => "write",
+            DiskOperationKind::Close => "close",
+            DiskOperationKind::Sync | DiskOperationKind::SyncDirectory => "sync",
+            DiskOperationKind::Acknowledge(_) => "acknowledgement",
+            DiskOperationKind::Send(_) => "message",
         }
     }
 
@@ -185,14 +191,16 @@ impl DiskStep {
     #[must_use]
     pub fn description(&self) -> String {
         match self.kind {
-            DiskStepKind::Acknowledge(_) | DiskStepKind::Send(_) => self.noun().to_owned(),
-            DiskStepKind::Write => format!("write to {}", self.shown_path()),
-            DiskStepKind::SyncDirectory => format!("sync of {}", directory_name(&self.path)),
+            DiskOperationKind::Acknowledge(_) | DiskOperationKind::Send(_) => {
+                self.noun().to_owned()
+            }
+            DiskOperationKind::Write => format!("write to {}", self.shown_path()),
+            DiskOperationKind::SyncDirectory => format!("sync of {}", directory_name(&self.path)),
             _ => format!("{} of {}", self.noun(), self.shown_path()),
         }
     }
 
-    /// Equal for steps that the same code probably takes, at different times.
+    /// Equal for operations that the same code probably takes, at different times.
     #[must_use]
     pub fn signature(&self) -> String {
         let path = self.new_path.as_ref().unwrap_or(&self.path);
@@ -210,7 +218,7 @@ impl DiskStep {
     /// An acknowledgement that follows the disk call with this number.
     #[must_use]
     pub const fn acknowledgement(clause: String, call: u64) -> Self {
-        let kind = DiskStepKind::Acknowledge(clause);
+        let kind = DiskOperationKind::Acknowledge(clause);
         Self {
             kind,
             path: String::new(),
@@ -271,8 +279,8 @@ fn mask_word(word: &str) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct InjectedError {
-    /// The number of its step in the run without errors, from 1.
-    pub step: usize,
+    /// The number of its operation in the run without errors, from 1.
+    pub operation: usize,
     /// The way in which it fails.
     pub kind: InjectedErrorKind,
 }
@@ -287,7 +295,7 @@ pub enum InjectedErrorKind {
     Full,
     /// The disk is full for this one call, and for an attempt to write what that has left over.
     FullOnce,
-    /// The step is a write, which succeeds. The close of its file gets `EIO`.
+    /// The operation is a write, which succeeds. The close of its file gets `EIO`.
     Close,
 }
 
@@ -306,7 +314,7 @@ impl InjectedErrorKind {
 
 impl fmt::Display for InjectedError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.step, self.kind.name())
+        write!(f, "{}:{}", self.operation, self.kind.name())
     }
 }
 
@@ -314,12 +322,12 @@ impl FromStr for InjectedError {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let error = text.split_once(':').and_then(|(step, name)| {
+        let error = text.split_once(':').and_then(|(operation, name)| {
             let kind = InjectedErrorKind::ALL.into_iter().find(|kind| kind.name() == name)?;
-            Some(Self { step: step.parse::<NonZeroUsize>().ok()?.get(), kind })
+            Some(Self { operation: operation.parse::<NonZeroUsize>().ok()?.get(), kind })
         });
         error.ok_or(
-            "expected a step, from 1, and an error: `3:EIO`, `3:ENOSPC`, `3:ENOSPC-once` \
+            "expected an operation, from 1, and an error: `3:EIO`, `3:ENOSPC`, `3:ENOSPC-once` \
             or `3:close`",
         )
     }

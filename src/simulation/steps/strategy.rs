@@ -1,7 +1,8 @@
 //! The strategy of a stepped run: the probabilities with which its scheduler makes each choice.
 //!
 //! A run uses one of two searches. *Leader churn* runs one short term after another: only the nodes
-//! of one *group* hear each other, and a *cut* draws a new group. A *walk* makes random moves.
+//! on one side of a partition hear each other, and a *cut* draws a new side. A *walk* makes random
+//! moves.
 //!
 //! A run with few kinds of faults finds more than a run with a little of everything: a restart
 //! removes the stale state that one bug needs, and an old message repairs the log that another
@@ -131,22 +132,22 @@ pub struct StepStrategy {
     pub(crate) stale_voters: Percent,
     /// Whether time jumps ahead in elections, as after a pause, so that leases expire.
     pub(crate) skips_time: bool,
-    /// A new group is drawn when a node begins to lead.
+    /// A new side is drawn when a node begins to lead.
     pub(crate) cut_at_election: Percent,
-    /// A new group is drawn when the operation of a client succeeds.
+    /// A new side is drawn when the operation of a client succeeds.
     pub(crate) cut_at_commit: Percent,
-    /// Such a group is a minority.
+    /// Such a side is a minority.
     pub(crate) minority: Percent,
-    /// Such a group, if it is no minority, has all nodes; so do the voters of an election.
+    /// Such a side, if it is no minority, has all nodes; so do the voters of an election.
     pub(crate) everybody: Percent,
 
     /// The mean number of requests and heartbeats in a term.
     pub(crate) term_inputs: u64,
     /// The next request or heartbeat follows before any message has arrived.
     pub(crate) pipeline: Percent,
-    /// The next message is any within the group, and not the oldest.
+    /// The next message is any within the side, and not the oldest.
     pub(crate) reorder: Percent,
-    /// A message that had to wait for its group still arrives.
+    /// A message that had to wait for its side still arrives.
     pub(crate) resume: Percent,
 
     /// A message arrives twice in a row.
@@ -156,7 +157,7 @@ pub struct StepStrategy {
     /// A step is followed by any old message to its node.
     pub(crate) old_message: Percent,
 
-    /// A new group is drawn after any other step.
+    /// A new side is drawn after any other step.
     pub(crate) cut_at_any_step: Percent,
     /// A request or a heartbeat is for another node than the leader.
     pub(crate) bypass_leader: Percent,

@@ -1,5 +1,5 @@
-//! The steps of nodes, from the trace of a run: their writes, syncs and other changes of the disk,
-//! and the messages that they send.
+//! The operations of nodes, from the trace of a run: their writes, syncs and other changes of the
+//! disk, and the messages that they send.
 
 use std::panic::Location;
 use std::time::Duration;
@@ -11,37 +11,38 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::{Instant, nanos};
 use elara_base::trace::index::TracedOperation;
 use elara_base::trace::{Endpoint, Event, Fact, Stage};
-use elara_base::words::{Words, operations};
-use elara_diagnosis::step::{DiskStep, DiskStepKind};
+use elara_base::words::Words;
+use elara_base::words::operations::answer as answer_clause;
+use elara_diagnosis::operation::{DiskOperation, DiskOperationKind};
 use elara_explanation::servers::sent_answer;
 use elara_run::report::RunReport;
 use elara_simulation::world::fault::Trigger;
 
-/// A trigger counts from a round time shortly before its step, so that edits of the run before that
-/// time seldom move it.
+/// A trigger counts from a round time shortly before its operation, so that edits of the run before
+/// that time seldom move it.
 pub const ARMING_UNIT: Duration = Duration::from_millis(1);
 
-/// The position of a step in its run.
+/// The position of an operation in its run.
 #[derive(Clone, Copy, Debug)]
-pub struct StepMoment {
-    /// The node that takes the step.
+pub struct OperationMoment {
+    /// The node that makes the operation.
     pub node: NodeId,
     /// Its time.
     pub at: Instant,
     /// The number of its event.
     pub event: u64,
-    /// A fault that is due at `armed_at` with this trigger begins right after the step.
+    /// A fault that is due at `armed_at` with this trigger begins right after the operation.
     pub trigger: Trigger,
     /// See `trigger`.
     pub armed_at: Instant,
-    /// Whether the step sends an answer to a client.
+    /// Whether the operation sends an answer to a client.
     pub is_reply: bool,
     /// The code that has called the disk.
     pub caller: Option<&'static Location<'static>>,
 }
 
 /// The state of one node while its trace is read. An *action* is an event that a fault's trigger
-/// can count; not every action becomes a step.
+/// can count; not every action becomes an operation.
 #[derive(Default)]
 struct NodeCounts<'a> {
     armed_at: Instant,
@@ -52,15 +53,15 @@ struct NodeCounts<'a> {
     last_vote: Option<&'a Event>,
 }
 
-/// The steps after which a crash test may cut the power: the disk operations, replies and messages
-/// of all nodes before the final recovery phase, in order. The run must have its events.
-pub fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
+/// The operations after which a crash test may cut the power: the disk operations, replies and
+/// messages of all nodes before the final recovery phase, in order. The run must have its events.
+pub fn of_run(run: &RunReport) -> Vec<(OperationMoment, DiskOperation)> {
     let words = run.words();
     let has_client_programs = run.overview.host().has_client_programs;
     let answers = answers(&words, has_client_programs);
 
     let mut nodes: SortedMap<NodeId, NodeCounts<'_>> = SortedMap::new();
-    let mut steps = Vec::new();
+    let mut operations = Vec::new();
     let trace = &run.recording.trace;
     for event in trace.iter().take_while(|event| event.fact != Fact::PhaseBegan(Stage::Recovery)) {
         let Some(node) = event.node else { continue };
@@ -72,7 +73,7 @@ pub fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
             continue;
         }
 
-        // A rerun finds this step as the node's n-th action since the last whole millisecond.
+        // A rerun finds this operation as the node's n-th action since the last whole millisecond.
         let at = event.at;
         let unit = nanos(ARMING_UNIT);
         let armed_at = Instant::from_nanos(run.overview.scenario_time(at).as_nanos() / unit * unit);
@@ -87,29 +88,29 @@ pub fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
         };
 
         let mut caller = None;
-        let acknowledgement = |clause| DiskStep::acknowledgement(clause, counts.last_call);
-        let step = match &event.fact {
+        let acknowledgement = |clause| DiskOperation::acknowledgement(clause, counts.last_call);
+        let operation = match &event.fact {
             Fact::Disk { action, error, file, .. } => {
                 let file = file.get().expect("a kept event has its file");
                 counts.last_call = counts.last_call.max(file.effect.call);
                 caller = file.caller;
-                DiskStep::of_operation(*action, *error, file)
+                DiskOperation::of_operation(*action, *error, file)
             }
             // Nothing tells which other packets of a real server promise anything.
             _ if has_client_programs => answers.get(&event.number).cloned().map(acknowledgement),
             _ if is_reply => reply_clause(&words, &answers, event).map(acknowledgement),
-            _ => message_clause(&words, counts.last_vote, event).map(|clause| DiskStep {
-                kind: DiskStepKind::Send(clause),
+            _ => message_clause(&words, counts.last_vote, event).map(|clause| DiskOperation {
+                kind: DiskOperationKind::Send(clause),
                 ..acknowledgement(String::new())
             }),
         };
 
         let trigger = Trigger::Action { node, nth: counts.actions };
         let moment =
-            StepMoment { node, at, event: event.number, trigger, armed_at, is_reply, caller };
-        steps.extend(step.map(|step| (moment, step)));
+            OperationMoment { node, at, event: event.number, trigger, armed_at, is_reply, caller };
+        operations.extend(operation.map(|operation| (moment, operation)));
     }
-    steps
+    operations
 }
 
 /// Describes each reply that has completed an operation, as "acknowledged ..." or "answered ...
@@ -120,7 +121,7 @@ fn answers(words: &Words<'_>, has_client_programs: bool) -> SortedMap<u64, Strin
         let result = operation.succeeded()?;
         let (end, _) = operation.end?;
         let sent = if has_client_programs {
-            // A read of a server is no step: each step costs the diagnosis further runs.
+            // A read of a server is no operation: each operation costs the diagnosis further runs.
             if operation.invoked.operation.is_read() {
                 return None;
             }
@@ -133,7 +134,7 @@ fn answers(words: &Words<'_>, has_client_programs: bool) -> SortedMap<u64, Strin
         };
 
         let request = words.request(result.request);
-        let clause = match operations::answer(&operation.invoked.operation, &result.operation) {
+        let clause = match answer_clause(&operation.invoked.operation, &result.operation) {
             Some(answer) => format!("answered {request} with {answer}"),
             None => format!("acknowledged {request}"),
         };

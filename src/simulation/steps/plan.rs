@@ -7,7 +7,7 @@ use std::time::Duration;
 use elara_base::history::Operation;
 use elara_base::primitives::ids::NodeId;
 
-use crate::client::strategy::StepStrategy;
+use crate::steps::strategy::StepStrategy;
 
 /// The most virtual time that the scheduler lets pass for timers. Waiting costs nothing, but a node
 /// that backs off meanwhile may need as long again to recover.
@@ -101,7 +101,7 @@ pub enum Step {
         is_once: bool,
     },
     /// These messages are lost, if they are in flight. `None` stands for all messages.
-    Lose(Option<MessageGroup>),
+    Lose(Option<MessageClass>),
     /// The connection between two nodes loses its messages, and is opened again.
     Reconnect([NodeId; 2]),
     /// Time passes.
@@ -143,7 +143,7 @@ pub struct MessageName {
 
 /// The messages of one kind from one node to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct MessageGroup {
+pub struct MessageClass {
     /// The sender.
     pub from: NodeId,
     /// The receiver.
@@ -187,7 +187,7 @@ impl Step {
     pub fn nodes_mut(&mut self) -> Vec<&mut NodeId> {
         match self {
             Self::Deliver(MessageName { from, to, .. })
-            | Self::Lose(Some(MessageGroup { from, to, .. }))
+            | Self::Lose(Some(MessageClass { from, to, .. }))
             | Self::Reconnect([from, to]) => vec![from, to],
             Self::Timer { node, .. }
             | Self::Action { node, .. }
