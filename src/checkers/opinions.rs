@@ -22,6 +22,7 @@ pub struct HeldOpinion {
 
 impl HeldOpinion {
     /// The claim with which it began.
+    #[must_use]
     pub fn evidence(self, (watcher, watched): Pair) -> Evidence {
         let thinks = Membership::Thinks { of: watched, opinion: self.opinion };
         Evidence::claimed(self.since, watcher, thinks)
@@ -43,6 +44,7 @@ pub struct Opinions {
 
 impl Opinions {
     /// The opinion that an event claims.
+    #[must_use]
     pub fn parse_claim(event: &Event) -> Option<(Pair, Opinion)> {
         match event.claim()? {
             (watcher, &Claim::Membership(Membership::Thinks { of, opinion })) => {
@@ -76,6 +78,7 @@ impl Opinions {
     }
 
     /// The opinion of one node about another.
+    #[must_use]
     pub fn get(&self, pair: Pair) -> Option<HeldOpinion> {
         if let Some(explicit) = self.held.get(&pair) {
             return Some(*explicit);
@@ -103,6 +106,7 @@ impl Opinions {
     }
 
     /// Whether some live node watches another live node.
+    #[must_use]
     pub fn has_live_pair(&self) -> bool {
         let mut all = self.recovery.nodes().flat_map(|watched| self.about(watched));
         all.any(|(pair, held)| {
@@ -111,6 +115,7 @@ impl Opinions {
     }
 
     /// Since when both nodes have been live.
+    #[must_use]
     pub fn both_live_since(&self, (watcher, watched): Pair) -> Option<Instant> {
         Some(self.recovery.live_since(watcher)?.max(self.recovery.live_since(watched)?))
     }

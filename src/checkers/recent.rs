@@ -61,11 +61,13 @@ impl<K: Ord + Copy, V> Recent<K, V> {
     }
 
     /// Whether it has no entry.
+    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
     /// Whether any key has been evicted.
+    #[must_use]
     pub const fn has_evicted(&self) -> bool {
         self.has_evicted
     }

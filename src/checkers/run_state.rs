@@ -31,6 +31,7 @@ pub struct RunState {
 
 impl RunState {
     /// The state before the first event.
+    #[must_use]
     pub fn new(options: CheckerOptions) -> Self {
         let logs = vec![GroupLog { group: GroupId(0), log: ReplicatedLog::default() }];
         Self {
@@ -76,6 +77,7 @@ impl RunState {
     }
 
     /// Whether several groups have applied entries: their indices are independent.
+    #[must_use]
     pub fn has_several_logs(&self) -> bool {
         self.logs.iter().filter(|entry| entry.log.applied.last() > LogIndex(0)).count() > 1
     }
@@ -87,11 +89,13 @@ impl RunState {
     }
 
     /// Whether the final log of any group ends with entries that no node has applied yet.
+    #[must_use]
     pub fn has_unapplied_entries(&self) -> bool {
         self.logs.iter().any(|GroupLog { log, .. }| log.final_index() > log.applied.last())
     }
 
     /// When a node last became leader, in any group.
+    #[must_use]
     pub fn last_election(&self) -> Instant {
         self.logs.iter().filter_map(|entry| entry.log.last_leader_since).max().unwrap_or_default()
     }

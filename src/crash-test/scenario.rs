@@ -111,7 +111,7 @@ pub fn crash_test_scenario(
             ScenarioSubject { trials, scenario: base, fault: 0, mode, moments, operations };
         let stop = &|| (options.stop)() || trials.has_ended();
         let budget = options.budget / (STATE_COST * event_cost(system)) as usize;
-        search(system, &subject, &CrashOptions { stop, budget, ..*options })
+        search(system, &subject, &CrashOptions { budget, stop, ..*options })
     });
     let mut result = result.map_err(|error| error.message)?;
 

@@ -77,6 +77,7 @@ impl DiskOperation {
     }
 
     /// The operation of a call on this file, which has failed with `error` if there is one.
+    #[must_use]
     pub fn of_call(kind: DiskOperationKind, error: Option<DiskError>, file: &DiskFile) -> Self {
         Self {
             kind,

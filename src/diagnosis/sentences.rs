@@ -197,7 +197,7 @@ impl Evidence<'_> {
             let bytes = operation.bytes.start.max(lost.start)..operation.bytes.end.min(lost.end);
             match operation.kind {
                 DiskOperationKind::Write if file.loses(&LostPart::Bytes(bytes)) => {
-                    writes.push(index)
+                    writes.push(index);
                 }
                 DiskOperationKind::Write => {}
                 DiskOperationKind::Sync if writes.is_empty() || !operation.bytes.is_empty() => {}

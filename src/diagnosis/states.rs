@@ -70,6 +70,7 @@ pub struct FurtherStates {
 
 impl<'a> StateSequence<'a> {
     /// The states after these operations.
+    #[must_use]
     pub fn new(
         unsynced: &'a Unsynced,
         operations: &'a [DiskOperation],
@@ -108,6 +109,7 @@ impl<'a> StateSequence<'a> {
     }
 
     /// Up to `wanted` further states. A call that asks for more begins with the same states.
+    #[must_use]
     pub fn further(&self, wanted: usize) -> FurtherStates {
         let space = &self.space;
         let first = self.first();

@@ -262,6 +262,7 @@ impl<'a> LossCause<'a> {
 
     /// Whether a disk has lost data that it had reported as synced. An added sync would only hide
     /// that.
+    #[must_use]
     pub fn has_faulty_disk(&self) -> bool {
         self.run.overview.power_losses.iter().any(|outage| outage.loss.was_reported_durable)
     }
@@ -286,6 +287,7 @@ impl<'a> LossCause<'a> {
 
     /// Examines the nodes that have lost data, until one shows a mistake such as a missing fsync.
     /// Returns that diagnosis, and the scenario that shows it.
+    #[must_use]
     pub fn diagnose(&self, effort: Effort) -> Option<(CrashDiagnosis, Scenario)> {
         let all = operations::of_run(&self.run);
         let mut outages: Vec<(usize, NodeId)> =
@@ -396,6 +398,7 @@ impl<'a> LossCause<'a> {
 
     /// A sentence about the lost data: "The violation needs this loss: at n1, ...". It leaves out
     /// the losses of `except`, the index of a fault and a node. `None` if no loss remains.
+    #[must_use]
     pub fn describe_losses(&self, except: Option<(usize, NodeId)>) -> Option<String> {
         let mut clauses = Vec::new();
         for node_losses in

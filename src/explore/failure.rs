@@ -123,6 +123,7 @@ fn violations_by_harm(run: &RunReport) -> Vec<&ViolationReport> {
 }
 
 /// The violation that harms clients most.
+#[must_use]
 pub fn worst_violation(run: &RunReport) -> Option<&ViolationReport> {
     violations_by_harm(run).first().copied()
 }
@@ -224,6 +225,7 @@ pub fn file_name(run: &RunReport) -> String {
 }
 
 /// The [`file_name`] without its extension.
+#[must_use]
 pub fn file_stem(run: &RunReport) -> String {
     let off: String =
         run.without.iter().flat_map(|pattern| ["-without-", pattern.as_str()]).collect();

@@ -165,6 +165,9 @@ pub fn also_violated(run: &RunReport, checker: &str) -> Option<String> {
 
 /// Repeats a run of this scenario with its trace. `None` if it has no violation, or if the
 /// repetition differs or is cut short: a violation is reported even without its explanation.
+///
+/// # Errors
+/// If this machine can no longer run the nodes.
 pub fn rerun_with_trace(
     system: &dyn System,
     scenario: &Scenario,

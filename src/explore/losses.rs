@@ -25,6 +25,7 @@ pub(crate) fn listed_outage(all: &[NodePowerLoss], fault: usize, node: NodeId) -
 
 /// The pieces of unsynced data that the power failures of a run have lost, in order. Only a fault's
 /// first outage at each node counts, because a scenario cannot list the losses of later ones.
+#[must_use]
 pub fn of_run(scenario: &Scenario, run: &RunReport) -> Vec<ListedLoss> {
     let all = &run.overview.power_losses;
     let mut losses = Vec::new();
@@ -46,6 +47,7 @@ pub(crate) fn of_node(losses: &[ListedLoss], fault: usize, node: NodeId) -> Vec<
 }
 
 /// The scenario in which power failures have these losses, and no others.
+#[must_use]
 pub fn with_only(scenario: &Scenario, losses: &[ListedLoss]) -> Scenario {
     let mut listed = scenario.clone();
     for index in 0..listed.faults.len() {

@@ -510,6 +510,7 @@ pub(crate) fn remove_performance_goals(scenario: &mut Scenario) {
 
 /// Prepares a scenario whose random choices are made for runs with small changes. Those need not
 /// reach its coverage points, and skip the steps that a change has made impossible.
+#[must_use]
 pub fn for_edits(scenario: &Scenario) -> Scenario {
     Scenario {
         // The random faults are drawn already.

@@ -144,7 +144,10 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
         self.is_budget_spent() || self.is_stopped()
     }
 
-    /// Returns the error that [`scope`](Self::scope) will return, if there is one by now.
+    /// Checks that this machine has not failed so far.
+    ///
+    /// # Errors
+    /// The one that [`scope`](Self::scope) will return.
     pub fn check_machine(&self) -> Result<(), RunError> {
         self.machine_error.get().cloned().map_or(Ok(()), Err)
     }
@@ -156,6 +159,9 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
     }
 
     /// Makes one run on this thread. It is not cached, and does not count as a candidate.
+    ///
+    /// # Errors
+    /// If the search has ended.
     pub fn run(&self, scenario: &Scenario, options: &RunOptions) -> Result<Trial, Ended> {
         let events_left = self.events_left();
         if events_left == Some(0) {
@@ -170,6 +176,9 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
     }
 
     /// Makes a run outside the budget, which `cancel` may stop too.
+    ///
+    /// # Errors
+    /// If the search has ended, or the run was cancelled.
     pub fn run_until(
         &self,
         scenario: &Scenario,

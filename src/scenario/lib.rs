@@ -418,7 +418,7 @@ impl Scenario {
         if context.workload.is_some() || description.host.is_defined_by_workload {
             self.workload = workload::defaults_of_kind(json, context)?;
         } else if json.get("workload").is_some() {
-            self.workload.operations = workload::default_operations(&description);
+            self.workload.operations = workload::default_operations(description);
         }
         Ok(())
     }

@@ -59,8 +59,12 @@ pub fn storm(set: &[&str]) -> Scenario {
         "cluster": { "nodes": 2 },
         "network": { "delay": "1ms" }, "duration": "1s" }"#;
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    let scenario =
-        ScenarioFile::parse(&[DEFAULT_DESCRIPTION.clone()], "storm", text.as_bytes(), &set);
+    let scenario = ScenarioFile::parse(
+        std::slice::from_ref(&*DEFAULT_DESCRIPTION),
+        "storm",
+        text.as_bytes(),
+        &set,
+    );
     scenario.unwrap_or_else(|error| panic!("{error}")).scenario
 }
 

@@ -55,6 +55,7 @@ struct NodeCounts<'a> {
 
 /// The operations after which a crash test may cut the power: the disk operations, replies and
 /// messages of all nodes before the final recovery phase, in order. The run must have its events.
+#[must_use]
 pub fn of_run(run: &RunReport) -> Vec<(OperationMoment, DiskOperation)> {
     let words = run.words();
     let has_client_programs = run.overview.host().has_client_programs;

@@ -29,6 +29,7 @@ pub struct TestedState {
 
 impl TestedState {
     /// The outcome of the fault with this index for a node; `None` if it has not hit the node.
+    #[must_use]
     pub fn outage(&self, fault: usize, node: NodeId) -> Option<&NodePowerLoss> {
         listed_outage(&self.power_losses, fault, node).map(|position| &self.power_losses[position])
     }
@@ -92,6 +93,7 @@ impl StateTrials<'_> {
 
 /// Formats a violation for the report of a crash test, with the standard error of a node whose
 /// process has ended, if there is one.
+#[must_use]
 pub fn complaint(run: &RunReport, found: &ViolationReport, message: &str) -> Complaint {
     let ended = run.symptoms.iter().find(|node| node.symptoms.has_ended);
     Complaint {

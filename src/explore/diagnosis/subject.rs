@@ -60,6 +60,7 @@ impl ScenarioSubject<'_> {
 
     /// The scenario in which power fails at this point, which must follow an operation, with these
     /// losses.
+    #[must_use]
     pub fn scenario_at(&self, point: &CrashPoint, losses: &[Loss]) -> Scenario {
         let moment = self.moment(point).expect("the point follows an operation");
         let mut scenario = self.scenario.clone();
@@ -103,6 +104,7 @@ impl ScenarioSubject<'_> {
     }
 
     /// The scenario in which power fails at this point with these losses, and its run.
+    #[must_use]
     pub fn run_with_losses(
         &self,
         point: &CrashPoint,

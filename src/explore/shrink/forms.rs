@@ -136,6 +136,7 @@ fn with_steps(scenario: &Scenario, steps: Vec<Step>) -> Scenario {
 }
 
 /// The scenario of a stepped run without its steps, and with its restarts as faults at their times.
+#[must_use]
 pub fn to_timed_scenario(stepped: &Scenario, run: &RunReport) -> Scenario {
     let spans = run.overview.faults.iter().filter(|span| span.origin == FaultOrigin::Step);
     let faults = spans.map(|span| ScheduledFault {

@@ -199,7 +199,7 @@ fn keep_nodes(scenario: &mut Scenario, mut choose: impl FnMut(u64) -> u64) -> Op
     if size == stated {
         return None;
     }
-    scenario.cluster = scenario.cluster.resized(&kinds, &sizes);
+    scenario.cluster = scenario.cluster.resized(kinds, &sizes);
     Some(format!("{size} of {stated} nodes"))
 }
 

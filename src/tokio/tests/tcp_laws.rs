@@ -154,7 +154,7 @@ fn all_that_was_written_arrives_and_then_the_end_also_in_replays_and_shrunk_runs
     for cluster in failing.iter().take(effort::sample_size(1, 20)) {
         let runs_max = effort::sample_size(10, 200);
         let options = ShrinkOptions { runs_max, ..ShrinkOptions::default() };
-        shrink(cluster, &cluster.scenario(), &options).unwrap();
+        shrink(cluster, cluster.scenario(), &options).unwrap();
         assert_eq!(broken.lock().unwrap().first(), None);
     }
 }

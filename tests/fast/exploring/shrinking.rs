@@ -54,7 +54,7 @@ fn workers(hangs_after_restart: bool) -> Cluster<Worker> {
 fn shrunk(system: &Cluster<Worker>) -> Shrunk {
     let json = r#"{ "elara": 1, "name": "crash", "nemesis": [], "duration": "3s", "recovery": "2s",
         "faults": [{ "at": "1s", "crash": "n3", "restart": "10ms" }] }"#;
-    shrink(system, &parse(system, json).unwrap(), &ShrinkOptions::default()).unwrap()
+    shrink(system, parse(system, json).unwrap(), &ShrinkOptions::default()).unwrap()
 }
 
 #[test]

@@ -406,7 +406,7 @@ fn an_interrupted_search_returns_the_best_scenario_so_far() {
         },
     };
 
-    let shrunk = shrink(&planted_system(), &busy_scenario(), &options).expect("it fails");
+    let shrunk = shrink(&planted_system(), busy_scenario(), &options).expect("it fails");
     assert!(!shrunk.complete && shrunk.runs >= 10);
     assert_replays(&planted_system(), &shrunk);
 }
@@ -426,12 +426,12 @@ fn a_run_that_does_not_fail_cannot_be_shrunk() {
         watch: &|_| {},
     };
     let error =
-        shrink(&planted_system(), &busy_scenario(), &options).expect_err("nobody asked durability");
+        shrink(&planted_system(), busy_scenario(), &options).expect_err("nobody asked durability");
     assert!(error.to_string().contains("choose recipe instead"), "{error}");
 
     let options = ShrinkOptions { checker: None, stop: &|| true, ..options };
     let error =
-        shrink(&planted_system(), &busy_scenario(), &options).expect_err("it may not run anything");
+        shrink(&planted_system(), busy_scenario(), &options).expect_err("it may not run anything");
     assert_eq!(error, ShrinkError::Stopped, "nobody says that it does not fail");
 }
 

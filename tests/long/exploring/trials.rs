@@ -202,7 +202,7 @@ fn shrinking_ends_at_an_error_in_a_run_that_is_no_candidate() {
 #[test]
 fn variations_end_at_an_error_in_any_run() {
     let record =
-        shrink(&counters(), &failing_scenario(), &ShrinkOptions::default()).expect("it fails");
+        shrink(&counters(), failing_scenario(), &ShrinkOptions::default()).expect("it fails");
     let failure = record.record.annotations.failure.as_ref().expect("it is a record");
     let text = assert_each_error_is_reported(effort::sample_size(7, 1), |system| {
         match search(system, &record.record, failure, &record.report, &|| false, &mut |_| {}) {
