@@ -25,6 +25,11 @@ fn lessons() -> Vec<String> {
     lessons
 }
 
+/// A lesson with its pattern on.
+fn with_pattern(file: &str) -> ScenarioFile {
+    support::load_file(file).set("without=[]").expect("it is valid")
+}
+
 /// A run on a visitor's screen.
 struct Visit {
     scenario: Scenario,
@@ -36,8 +41,7 @@ struct Visit {
 
 impl Visit {
     fn with_pattern(file: &str) -> Self {
-        let scenario = support::load_file(file).set("without=[]").expect("it is valid");
-        Self::of(scenario, file.to_owned())
+        Self::of(with_pattern(file), file.to_owned())
     }
 
     fn of(file: ScenarioFile, path: String) -> Self {
@@ -266,11 +270,7 @@ fn random_sequences_of_actions_keep_the_past_and_break_nothing() {
 fn actions_keep_the_past_without_the_pattern_too() {
     let actions_max = effort::sample_size(1, ACTIONS_MAX);
     check_all((0..).zip(lessons()), |(seed, file)| {
-        visit_at_random(
-            &Visit::of(support::load(&file).into(), file + " (off)"),
-            seed,
-            actions_max,
-        );
+        visit_at_random(&Visit::of(support::load_file(&file), file + " (off)"), seed, actions_max);
     });
 }
 
@@ -332,7 +332,7 @@ fn healing_one_link_of_a_partition_leaves_the_others_cut() {
 #[test]
 fn a_lost_update_stays_lost_and_a_read_of_the_cart_shows_it() {
     let file = "scenarios/lessons/version-vector.json";
-    let lesson = Visit::of(support::load(file).into(), file.into());
+    let lesson = Visit::of(support::load_file(file), file.into());
     let end = lesson.time(lesson.animation.frames.len() - 1);
     let read = lesson.act(end, &Action::Read("n1".into()));
     assert_eq!(read.run.verdict, RunVerdict::Violation);
@@ -343,8 +343,8 @@ fn a_lost_update_stays_lost_and_a_read_of_the_cart_shows_it() {
 fn a_transaction_is_sent_with_new_values() {
     let file = "scenarios/lessons/two-phase-commit.json";
     let script = r#"[{ "client": 0, "at": "1s", "do": "txn", "value": [["append", 1, 1]] }]"#;
-    let scenario = Visit::with_pattern(file).scenario.set(&format!("workload.script={script}"));
-    let visit = Visit::of(scenario.expect("it is valid").into(), file.into());
+    let scripted = with_pattern(file).set(&format!("workload.script={script}"));
+    let visit = Visit::of(scripted.expect("it is valid"), file.into());
     visit.act(Instant::from_nanos(1_100_000_000), &Action::Write("n1".into()));
 }
 
@@ -362,8 +362,8 @@ fn an_action_in_the_recovery_phase_is_taken_at_its_beginning() {
 fn a_checker_that_the_scenario_names_still_runs_after_an_action() {
     let file = "scenarios/lessons/replicated-log.json";
     let checks = r#"checks={ "only": ["sequential-consistency"] }"#;
-    let scenario = Visit::with_pattern(file).scenario.set(checks).expect("it is valid");
-    let visit = Visit::of(scenario.into(), file.into());
+    let checked = with_pattern(file).set(checks).expect("it is valid");
+    let visit = Visit::of(checked, file.into());
     let crashed = visit.act(visit.time(0), &Action::Crash("n1".into()));
     assert!(crashed.run.held.iter().any(|checker| checker == "sequential-consistency"));
 }

@@ -9,8 +9,8 @@ use expect_test::expect_file;
 fn shipped_scenarios_match_their_pinned_digests() {
     let mut digests = String::new();
     for file in support::shipped() {
-        let scenario = support::load(&file);
-        let report = support::run(&scenario, scenario.seed, &[]);
+        let content = support::load_file(&file);
+        let report = support::run_file(&content, content.scenario.seed, &[]);
         assert!(report.as_expected, "{}", support::shown(&file, &report));
         writeln!(digests, "{} {} {file}", report.digest, report.events).expect("a text grows");
     }
