@@ -129,7 +129,7 @@ pub enum Fact {
         to: Endpoint,
         /// The digest of the reply.
         digest: u64,
-        /// The reply.
+        /// The reply. Without a trace, it is known only if it is `NotLeader`.
         reply: Traced<Reply>,
     },
     /// A disk operation completed.

@@ -2,6 +2,7 @@
 //! histories.
 
 use elara_base::history::HistoryEvent;
+use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Event;
 use elara_base::words::format_duration;
@@ -16,6 +17,8 @@ pub struct VisibilityDeadline {
     pub(crate) recovery: RecoveryPhase,
     /// The rule that replaces `recovery`, as in a recorded history, which has no events for it.
     pub(crate) stated: Option<Settling>,
+    /// The nodes that serve clients; `None` if that is not known.
+    pub(crate) served: Option<Vec<NodeId>>,
 }
 
 impl VisibilityDeadline {
@@ -24,6 +27,18 @@ impl VisibilityDeadline {
     #[doc(hidden)]
     pub fn stated(rule: Settling) -> Self {
         Self { stated: Some(rule), ..Self::default() }
+    }
+
+    /// The deadline of a run in which these nodes serve clients. No other must show an update.
+    #[must_use]
+    pub fn of_nodes(served: Vec<NodeId>) -> Self {
+        Self { served: Some(served), ..Self::default() }
+    }
+
+    /// The same, but each read must show all updates that were known when it began.
+    #[must_use]
+    pub fn at_once(&self) -> Self {
+        Self { served: self.served.clone(), ..Self::stated(Settling::AtOnce) }
     }
 
     /// Observes an event.

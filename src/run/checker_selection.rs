@@ -41,7 +41,9 @@ pub(super) fn select(
     options: CheckerOptions,
 ) -> Result<Checkers, RunError> {
     let mut checks: Vec<Check> = system.checkers(config).into_iter().map(Check::from).collect();
-    checks.extend(scenario.levels().into_iter().map(Level::for_run));
+    checks.extend(
+        scenario.levels().into_iter().map(|level| level.for_run(scenario.cluster.served())),
+    );
     for entry in checkers::checkers() {
         checks.extend(built_in_check(entry, scenario, &options)?);
     }
@@ -330,7 +332,7 @@ pub(super) fn voters(scenario: &Scenario, config: &SystemConfig) -> SortedSet<No
         Some(members) => members.iter().copied().collect(),
         None if scenario.system.description.served_by == ServedBy::FirstNode => [NodeId(0)].into(),
         // Servers of further kinds, such as proxies, may have no copy of the data.
-        None => scenario.cluster.served().collect(),
+        None => scenario.cluster.first_kind().collect(),
     }
 }
 

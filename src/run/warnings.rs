@@ -134,7 +134,8 @@ impl Warnings {
     fn check_routing(&mut self, scenario: &Scenario) {
         let system = &scenario.system.description;
         let size = scenario.cluster.size();
-        let has_fixed_clients = !scenario.workload.fixed_nodes(size).is_empty();
+        let has_fixed_clients =
+            !scenario.workload.fixed_nodes(&scenario.cluster.served()).is_empty();
         if has_fixed_clients && size > 1 && system.served_by != ServedBy::AnyNode {
             let message = format!(
                 "nodes of {} refer clients to another node, and those with the routing `fixed` do \
@@ -149,7 +150,7 @@ impl Warnings {
     /// may have to try each node before it finds one that serves it.
     fn check_attempts_fit(&mut self, scenario: &Scenario) {
         let Scenario { workload, cluster, .. } = scenario;
-        let nodes = cluster.served().count();
+        let nodes = cluster.served().len();
         if nodes == 1 || workload.routing == Routing::Fixed {
             return;
         }

@@ -127,6 +127,8 @@ pub(crate) struct Client {
     /// The reason of the latest attempt that a node has not served.
     last_refusal: &'static str,
 
+    /// Its node if its routing is `fixed`.
+    own_node: NodeId,
     /// The nodes, near ones first.
     nodes: Vec<NodeId>,
     /// The number of near nodes; if no node is near, all count as near.
@@ -235,6 +237,7 @@ impl Client {
         workload: &WorkloadOptions,
         generator: Mix,
     ) -> Self {
+        let nodes = cluster.served();
         Self {
             id,
             endpoint: cluster.size() as u32 + id.0,
@@ -250,7 +253,8 @@ impl Client {
             reinvoked_attempt: 0,
             recovery: None,
             last_refusal: "",
-            nodes: cluster.served().collect(),
+            own_node: nodes[id.0 as usize % nodes.len()],
+            nodes,
             near_count: 0,
             leader: None,
             scripted_node: None,
@@ -286,6 +290,7 @@ impl Client {
     fn order_nodes(&mut self, cluster: &Topology, region: Option<usize>) {
         let (mut near, mut far): (Vec<_>, Vec<_>) = cluster
             .served()
+            .into_iter()
             .partition(|&node| region.is_some() && cluster.region_of(node) == region);
         if near.is_empty() {
             std::mem::swap(&mut near, &mut far);

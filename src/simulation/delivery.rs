@@ -101,7 +101,9 @@ impl Simulation {
         });
 
         let digest = Digest::of(&reply);
-        let traced = Traced::when(self.observer.trace.is_kept(), || reply.clone());
+        // Checkers must know in every run which nodes refer clients elsewhere.
+        let is_kept = self.observer.trace.is_kept() || matches!(reply, Reply::NotLeader(_));
+        let traced = Traced::when(is_kept, || reply.clone());
         let replied = self.record(cause, Some(from), Fact::Replied { to, digest, reply: traced });
 
         let envelope = Envelope { from: from.into(), to, kind: "reply", size: REQUEST_BYTES };

@@ -508,7 +508,7 @@ impl Simulation {
             is_or_will_be_up && core.is_none_or(|core| core.contains(node))
         };
         let nodes = if reads_every_node {
-            self.options.cluster.served().filter(must_answer).map(Some).collect()
+            self.options.cluster.served().into_iter().filter(must_answer).map(Some).collect()
         } else {
             vec![None]
         };

@@ -9,7 +9,8 @@ use elara_checkers::models::Counter;
 use crate::level::Level;
 use crate::{Workload, key_value};
 
-pub(crate) static COUNTER: Workload = Workload {
+/// A counter whose reads show each addition at once.
+pub static COUNTER: Workload = Workload {
     functions: &[(&ADD, 1), (&READ, 1), (&INCREMENT, 0)],
     arguments: &[("add", (1, 4)), (functions::INCREMENT, (1, 1))],
     reads_every_node: true,
@@ -17,7 +18,8 @@ pub(crate) static COUNTER: Workload = Workload {
     ..Workload::new("counter", "A number, 0 at first, whose reads show each addition at once.")
 };
 
-pub(crate) static PN_COUNTER: Workload = Workload {
+/// A counter that goes up and down, and whose additions reach all nodes in the end.
+pub static PN_COUNTER: Workload = Workload {
     name: "pn-counter",
     about: "A counter that goes up and down, and whose additions reach all nodes in the end.",
     functions: &[(&ADD, 1), (&READ, 1)],
@@ -26,7 +28,8 @@ pub(crate) static PN_COUNTER: Workload = Workload {
     ..COUNTER
 };
 
-pub(crate) static G_COUNTER: Workload = Workload {
+/// Like [`PN_COUNTER`], but it only grows.
+pub static G_COUNTER: Workload = Workload {
     name: "g-counter",
     about: "A counter that only goes up, and whose additions reach all nodes in the end.",
     // Maelstrom leaves out the negative half of the additions of `pn-counter`.

@@ -12,7 +12,8 @@ use crate::Workload;
 use crate::level::Level;
 use crate::messages::field;
 
-pub(crate) static ECHO: Workload = Workload {
+/// Requests whose replies must repeat their values.
+pub static ECHO: Workload = Workload {
     functions: &[(&ECHO_FUNCTION, 1)],
     arguments: &[("echo", (0, 127))],
     levels: || {

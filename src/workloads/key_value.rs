@@ -53,7 +53,8 @@ pub static KEY_VALUE: Workload = Workload {
     ..REGISTER
 };
 
-pub(crate) static STRINGS: Workload = Workload {
+/// A map of texts, to which clients also append.
+pub static KV: Workload = Workload {
     functions: &[(&GET, 2), (&PUT, 1), (&CONCATENATE, 1)],
     keys: 3,
     generators: |plan| plan.each(&draw_on_string),
@@ -227,7 +228,7 @@ fn levels() -> Vec<Level> {
     levels
 }
 
-/// The generator of [`STRINGS`]. Each update has a unique text, such as `7;`.
+/// The generator of [`KV`]. Each update has a unique text, such as `7;`.
 fn draw_on_string(function: FunctionName, choices: &mut Choices<'_>) -> Operation {
     let text = if function.is(&GET) {
         Value::Nil

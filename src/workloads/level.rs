@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use elara_base::history::{HistoryEvent, Phase, Value, functions};
+use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::operations::with_result;
 use elara_checkers::histories::causal_consistency::{self, CausalStrength};
@@ -177,11 +178,12 @@ impl Level {
         matches!(self.method, Method::Linearizable | Method::Bounded | Method::Sequential)
     }
 
-    /// Its checker for one run.
+    /// Its checker for one run, in which these nodes serve clients.
     #[must_use]
     #[doc(hidden)]
-    pub fn for_run(self) -> Check {
-        let conditions = Conditions { bound: self.bound, ..Conditions::default() };
+    pub fn for_run(self, served: Vec<NodeId>) -> Check {
+        let visibility = VisibilityDeadline::of_nodes(served);
+        let conditions = Conditions { visibility, bound: self.bound, ..Conditions::default() };
 
         let mut check: Check = match (self.method, self.model) {
             (Method::Observer(build), _) => build(&conditions).into(),

@@ -9,21 +9,21 @@
 
 pub mod bank;
 pub mod commands;
-mod counter;
-mod echo;
+pub mod counter;
+pub mod echo;
 pub mod generator;
 pub mod ids;
 pub mod key_value;
 pub mod level;
-mod lock;
+pub mod lock;
 pub mod log;
 pub mod messages;
-mod mutex;
+pub mod mutex;
 pub mod proof;
-mod queue;
+pub mod queue;
 pub mod set;
 pub mod transactions;
-mod watch;
+pub mod watch;
 
 use std::any::Any;
 use std::fmt;
@@ -41,7 +41,7 @@ pub static WORKLOADS: &[&Workload] = &[
     &key_value::REGISTER,
     &key_value::CAS_REGISTER,
     &key_value::KEY_VALUE,
-    &key_value::STRINGS,
+    &key_value::KV,
     &set::SET,
     &set::G_SET,
     &set::BROADCAST,
@@ -55,7 +55,7 @@ pub static WORKLOADS: &[&Workload] = &[
     &queue::QUEUE,
     &queue::JOB_QUEUE,
     &log::KAFKA,
-    &watch::WATCHES,
+    &watch::WATCH,
     &lock::LOCK,
     &mutex::MUTEX,
     &mutex::FENCED_LOCK,

@@ -32,7 +32,8 @@ use crate::Workload;
 use crate::generator::{Choices, OperationGenerator};
 use crate::level::{Conditions, Level};
 
-pub(crate) static LOCK: Workload = Workload {
+/// Leases on locks, with fencing tokens.
+pub static LOCK: Workload = Workload {
     functions: &[(&ACQUIRE, 1)],
     further_functions: &[&READ, &WRITE, &RELEASE],
     arguments: &[("acquire", (0, 200))],

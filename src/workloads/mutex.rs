@@ -13,7 +13,8 @@ use crate::Workload;
 use crate::generator::{Choices, OperationGenerator};
 use crate::level::Level;
 
-pub(crate) static MUTEX: Workload = Workload {
+/// A lock that one client holds at a time.
+pub static MUTEX: Workload = Workload {
     functions: &[(&ACQUIRE, 1)],
     further_functions: &[&RELEASE],
     generators: |plan| plan.each(&MutexClient),
@@ -22,7 +23,8 @@ pub(crate) static MUTEX: Workload = Workload {
     ..Workload::new("mutex", "A lock without a lease, held by at most one owner; free at first.")
 };
 
-pub(crate) static FENCED_LOCK: Workload = Workload {
+/// Like [`MUTEX`], but each holder gets a higher token.
+pub static FENCED_LOCK: Workload = Workload {
     name: "fenced-lock",
     about: "A lock without a lease that numbers its holders with growing fencing tokens.",
     functions: &[(&ACQUIRE_TOKEN, 1)],

@@ -34,7 +34,8 @@ use crate::queue::message_history::{
     Delivery, MessageHistory, Overtaking, Redelivery, Surplus, overtakings,
 };
 
-pub(crate) static QUEUE: Workload = Workload {
+/// A queue of messages.
+pub static QUEUE: Workload = Workload {
     // The backlog grows, so that a fault finds messages to lose.
     functions: &[(&ENQUEUE, 3), (&DEQUEUE, 2)],
     further_functions: &[&ACK, &DRAIN],
@@ -47,7 +48,8 @@ pub(crate) static QUEUE: Workload = Workload {
     ..Workload::new("queue", "A message queue, empty at first. In the end the clients drain it.")
 };
 
-pub(crate) static JOB_QUEUE: Workload = Workload {
+/// A queue of jobs, which workers reserve and acknowledge.
+pub static JOB_QUEUE: Workload = Workload {
     functions: &[(&ENQUEUE_JOB, 1)],
     further_functions: &[&DONE],
     generators: |plan| plan.each(&draw),

@@ -5,16 +5,15 @@
 use elara_base::history::{
     CallPart, Function, FunctionName, Operation, Phrases, Value, ValueShape, functions,
 };
-use elara_checkers::VisibilityDeadline;
 use elara_checkers::histories::eventual::Union;
 use elara_checkers::models::Set;
-use elara_checkers::recorded::Settling;
 
 use crate::Workload;
 use crate::generator::{Choices, OperationGenerator};
 use crate::level::Level;
 
-pub(crate) static SET: Workload = Workload {
+/// A set whose reads show each change at once.
+pub static SET: Workload = Workload {
     functions: &[(&ADD, 1), (&READ, 1), (&REMOVE, 0)],
     generators: |plan| plan.each(&SetClient::default()),
     reads_every_node: true,
@@ -23,7 +22,8 @@ pub(crate) static SET: Workload = Workload {
     ..Workload::new("set", "A set, empty at first, whose reads show each change at once.")
 };
 
-pub(crate) static G_SET: Workload = Workload {
+/// A set that only grows, and whose elements reach all nodes in the end.
+pub static G_SET: Workload = Workload {
     name: "g-set",
     about: "A set that only grows, and whose elements reach all nodes in the end.",
     functions: &[(&ADD, 1), (&READ, 1)],
@@ -127,12 +127,8 @@ fn eventual() -> Level {
 fn every_read() -> Level {
     let about = "Each read returns only elements that were added, and all that were acknowledged \
         or read before it began.";
-    let level = Level::new("every-read", about, |_| {
-        Box::new(Union::new(
-            "complete-reads",
-            ADD.name,
-            VisibilityDeadline::stated(Settling::AtOnce),
-        ))
+    let level = Level::new("every-read", about, |conditions| {
+        Box::new(Union::new("complete-reads", ADD.name, conditions.visibility.at_once()))
     });
     Level { functions: &["add", "read"], ..level }
 }

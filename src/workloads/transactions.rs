@@ -32,7 +32,8 @@ pub static LIST_APPEND: Workload = Workload {
     )
 };
 
-pub(crate) static RW_REGISTER: Workload = Workload {
+/// Transactions that read registers and write unique values to them.
+pub static RW_REGISTER: Workload = Workload {
     name: "rw-register",
     alias: Some("txn-rw-register"),
     about: "Transactions that read registers and write unique values to them.",
@@ -42,7 +43,8 @@ pub(crate) static RW_REGISTER: Workload = Workload {
     ..LIST_APPEND
 };
 
-pub(crate) static MULTI_REGISTER: Workload = Workload {
+/// Transactions on a few registers, whose values need not be unique.
+pub static MULTI_REGISTER: Workload = Workload {
     name: "multi-register",
     alias: None,
     about: "Transactions on a few registers. Unlike in rw-register, values need not be unique.",

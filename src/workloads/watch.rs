@@ -31,8 +31,9 @@ use crate::Workload;
 use crate::generator::{Choices, OperationGenerator};
 use crate::level::Level;
 
-pub(crate) static WATCHES: Workload = Workload {
-    functions: &[(&PUT, 3), (&DELETE, 3), (&REVISION, 2), (&WATCH, 3)],
+/// Writes, and watches that must report them.
+pub static WATCH: Workload = Workload {
+    functions: &[(&PUT, 3), (&DELETE, 3), (&REVISION, 2), (&WATCH_FUNCTION, 3)],
     keys: 3,
     arguments: &[("watch", (-20, 10))],
     generators: |plan| plan.each(&Watcher::default()),
@@ -84,7 +85,7 @@ static REVISION: Function = Function {
     ..Function::read("revision", "Returns the current revision of the store.")
 };
 
-static WATCH: Function = Function {
+static WATCH_FUNCTION: Function = Function {
     // Its first revision, and the distance from the latest one that was drawn; nil if it resumes.
     argument: ValueShape::Any,
     result: ValueShape::List,
@@ -95,7 +96,7 @@ static WATCH: Function = Function {
         r#"{"type": "watch", "from": 2}"#,
         r#"{"events": [["compacted", 5], ["put", 5, 1, 7], ["delete", 6, 1], ["progress", 9]]}"#,
     ],
-    final_reads: |_| vec![Operation::new(&WATCH, Value::Nil, vec![1.into(), Value::Nil])],
+    final_reads: |_| vec![Operation::new(&WATCH_FUNCTION, Value::Nil, vec![1.into(), Value::Nil])],
     scripted: |call| call.value.elements().last().cloned(),
     words: |call| Phrases::new(call, "watch from revision $0", "watches from revision $0"),
     ..Function::read(
@@ -180,7 +181,7 @@ impl OperationGenerator for Watcher {
     /// revision, or nil to resume.
     fn complete(&mut self, operation: &mut Operation) {
         let Operation { function, value, .. } = operation;
-        if !function.is(&WATCH) || !value.elements().is_empty() {
+        if !function.is(&WATCH_FUNCTION) || !value.elements().is_empty() {
             return;
         }
 

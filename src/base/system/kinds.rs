@@ -38,7 +38,7 @@ impl From<usize> for AtMost {
     }
 }
 
-/// Nodes that run the same code. Clients use those of a system's first kind.
+/// Nodes that run the same code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeKind {
     /// Its name in scenarios. If a system has several kinds, the names of its nodes begin with it.
@@ -57,6 +57,8 @@ pub struct NodeKind {
     pub twins: usize,
     /// Whether they take actions, which are inputs that the seed draws.
     pub has_actions: bool,
+    /// Whether clients send their requests to them. If no kind says so, the first one serves.
+    pub serves_clients: bool,
 }
 
 impl NodeKind {
@@ -78,6 +80,7 @@ impl NodeKind {
             is_spared: false,
             twins: 0,
             has_actions: false,
+            serves_clients: false,
         }
     }
 

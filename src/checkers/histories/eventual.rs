@@ -16,6 +16,7 @@ mod sum;
 use std::time::Duration;
 
 use elara_base::history::{HistoryEvent, Phase, Value, functions};
+use elara_base::node::Reply;
 use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
@@ -72,6 +73,8 @@ struct Reads {
     checked: SortedMap<Option<NodeId>, bool>,
     /// The real servers that have clients. Those of other kinds answer no reads.
     addressed: SortedSet<NodeId>,
+    /// The nodes that have referred a client to the leader. They need not answer reads either.
+    referring: SortedSet<NodeId>,
 }
 
 impl Reads {
@@ -88,6 +91,10 @@ impl Reads {
             }
             Fact::Requested(request) => {
                 self.pending.get_mut(request)?.nodes.extend(event.node);
+                return None;
+            }
+            Fact::Replied { reply, .. } if matches!(reply.get(), Some(Reply::NotLeader(_))) => {
+                self.referring.extend(event.node);
                 return None;
             }
             _ => {
@@ -140,7 +147,11 @@ impl Reads {
             Some(Settling::AtOnce) => "after an update".to_owned(),
             _ => "in the recovery phase, with all nodes up".to_owned(),
         };
-        let serves = |node: &NodeId| self.addressed.is_empty() || self.addressed.contains(node);
+        let serves = |node: &NodeId| {
+            self.visibility.served.as_ref().is_none_or(|served| served.contains(node))
+                && (self.addressed.is_empty() || self.addressed.contains(node))
+                && !self.referring.contains(node)
+        };
         let unchecked = self
             .visibility
             .recovery

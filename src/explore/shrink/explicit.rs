@@ -107,7 +107,7 @@ pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
     // A trace does not show the requests of real clients. Such a client's server depends on its
     // number, so the script names the server, in case the client is renumbered.
     if best.host().has_client_programs {
-        let servers = best.cluster.served().count() as u32;
+        let servers = best.cluster.served().len() as u32;
         let to = |client: u32| Some(NodeId(client % servers));
 
         let invoked = shrinker.report().invoked();

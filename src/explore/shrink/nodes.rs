@@ -182,7 +182,7 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Topology> {
 
     let mut smaller = cluster.clone();
     if system.is_built_by_user() && !cluster.is_uniform() {
-        smaller = Topology { regions: smaller.regions, ..cluster.resized(&system.kinds, &sizes) };
+        smaller = Topology { regions: smaller.regions, ..cluster.resized(system, &sizes) };
     } else {
         // Numbered names must match the ids, which appear in messages. Other names stay with their
         // nodes, unless the run is stepped or the nodes know their names.
@@ -198,6 +198,7 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Topology> {
 
         // Random faults leave spared nodes alone, so at least one other node must remain.
         smaller.spared = ids.of_all(&cluster.spared);
+        smaller.serving = ids.of_all(&cluster.serving);
         if smaller.members().all(|node| smaller.spared.contains(&node)) {
             return None;
         }

@@ -94,7 +94,7 @@ fn draw_setup_sync(scenario: &mut Scenario, stream: &mut Stream) -> Option<Strin
 }
 
 fn has_replicas(scenario: &Scenario) -> bool {
-    scenario.cluster.served().count() > 1
+    scenario.cluster.first_kind().count() > 1
 }
 
 /// Picks the delay of the links: the default, long and even, or short with a long tail.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::{Probability, Stream};
-use elara_base::system::{OptionKind, OptionValue};
+use elara_base::system::{OptionKind, OptionSchema, OptionValue};
 use elara_scenario::{Scenario, duration_text};
 use elara_simulation::client::workload::Routing;
 use elara_simulation::steps::strategy::StepStrategy;
@@ -173,15 +173,16 @@ fn fewer_nodes_for_steps(scenario: &mut Scenario, stream: &mut Stream) -> Option
     keep_nodes(scenario, |spare| (2 * stream.below(spare.div_ceil(2) + 1)).min(spare))
 }
 
-/// Keeps the minimum number of nodes of each kind, plus `choose(spare)` of the `spare` others.
-fn keep_nodes(scenario: &mut Scenario, mut choose: impl FnMut(u64) -> u64) -> Option<String> {
-    // A cluster keeps its size if other hosts, regions or options depend on its nodes.
+/// Whether regions or options name nodes, so that the cluster must keep its size.
+pub(super) fn has_named_nodes(scenario: &Scenario) -> bool {
     let names_nodes =
         |(_, value): &(_, _)| matches!(value, OptionValue::Node(_) | OptionValue::Nodes(_));
-    if scenario.cluster.other_hosts > 0
-        || !scenario.cluster.regions.is_empty()
-        || scenario.system.options.iter().any(names_nodes)
-    {
+    !scenario.cluster.regions.is_empty() || scenario.system.options.iter().any(names_nodes)
+}
+
+/// Keeps the minimum number of nodes of each kind, plus `choose(spare)` of the `spare` others.
+fn keep_nodes(scenario: &mut Scenario, mut choose: impl FnMut(u64) -> u64) -> Option<String> {
+    if has_named_nodes(scenario) {
         return None;
     }
 
@@ -199,7 +200,7 @@ fn keep_nodes(scenario: &mut Scenario, mut choose: impl FnMut(u64) -> u64) -> Op
     if size == stated {
         return None;
     }
-    scenario.cluster = scenario.cluster.resized(kinds, &sizes);
+    scenario.cluster = scenario.cluster.resized(&scenario.system.description, &sizes);
     Some(format!("{size} of {stated} nodes"))
 }
 
@@ -271,6 +272,15 @@ fn fewer_keys(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
 
 /// Lowers the options of the system that are limits or sizes.
 fn lower_limits(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
+    lower_limits_where(scenario, stream, |_| true)
+}
+
+/// As [`lower_limits`], but only the options for which `may_lower` holds.
+pub(super) fn lower_limits_where(
+    scenario: &mut Scenario,
+    stream: &mut Stream,
+    may_lower: impl Fn(&OptionSchema) -> bool,
+) -> Option<String> {
     let config = scenario.system.config(&[]).expect("only an unknown pattern is an error");
     let mut changes = Vec::new();
     for option in &scenario.system.description.options {
@@ -283,7 +293,7 @@ fn lower_limits(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
         let stated = config.number(option.name);
         let halvings = LIMIT_HALVINGS_MAX * if stated <= SMALL_LIMIT_MAX { 2 } else { 1 };
         let Some(lower) = halve_randomly(stated, halvings, min, stream) else { continue };
-        if scenario.is_fixed(&format!("system.options.{}", option.name)) {
+        if !may_lower(option) || scenario.is_fixed(&format!("system.options.{}", option.name)) {
             continue;
         }
 

@@ -57,6 +57,12 @@ impl Client {
         now: Instant,
         actions: &mut Vec<Action>,
     ) {
+        // A final read asks each node. One that refers clients elsewhere has none to answer.
+        let is_referred = matches!(reply, Reply::NotLeader(_)) && token.attempt == self.attempt;
+        if is_referred && self.routing != Routing::Fixed {
+            self.pinned_node = None;
+        }
+
         match reply {
             Reply::Ok { value, version } => {
                 self.complete(Completion::Ok { value, version }, now, actions);
@@ -87,7 +93,7 @@ impl Client {
             // clients, or if the client has been redirected too often.
             Reply::NotLeader(Some(leader))
                 if self.pinned_node.is_none()
-                    && leader.index() < self.nodes.len()
+                    && self.nodes.contains(&leader)
                     && self.refusals < 2 * self.nodes.len() =>
             {
                 // Follow the hint at once, unless hints form a loop.
@@ -143,7 +149,7 @@ impl Client {
 
     /// The node to which the client is bound, if its routing is `fixed`.
     pub fn fixed_node(&self) -> Option<NodeId> {
-        (self.routing == Routing::Fixed).then(|| NodeId(self.id.0 % self.nodes.len() as u32))
+        (self.routing == Routing::Fixed).then_some(self.own_node)
     }
 
     /// Whether the client waits for an answer from this node, and would notice at once if the node

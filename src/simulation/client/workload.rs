@@ -139,11 +139,11 @@ impl WorkloadOptions {
     /// The nodes to which clients with the routing `fixed` are bound, in a cluster of this size,
     /// and the nodes that their scripts name. A node may be listed twice.
     #[must_use]
-    pub fn fixed_nodes(&self, size: usize) -> Vec<NodeId> {
+    pub fn fixed_nodes(&self, served: &[NodeId]) -> Vec<NodeId> {
         let mut nodes = Vec::new();
         for (client, group) in (0..).zip(self.groups()) {
             if self.clients[group].routing.unwrap_or(self.routing) == Routing::Fixed {
-                nodes.push(NodeId(client % size as u32));
+                nodes.push(served[client as usize % served.len()]);
                 let entries = self.script.iter().flatten().filter(|entry| entry.client == client);
                 nodes.extend(entries.filter_map(|entry| entry.to?.fixed()));
             }

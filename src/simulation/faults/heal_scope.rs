@@ -182,7 +182,7 @@ impl Simulation {
         // The program of a client decides for itself whether it asks other servers.
         if !self.options.host.has_client_programs {
             let cluster = &self.options.cluster;
-            core.extend(self.options.workload.fixed_nodes(cluster.served().count()));
+            core.extend(self.options.workload.fixed_nodes(&cluster.served()));
             // No other node can take over the work of a proxy, say.
             core.extend(cluster.nodes().skip(cluster.size() - cluster.other_hosts));
         }

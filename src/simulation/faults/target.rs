@@ -88,9 +88,11 @@ impl Simulation {
                 nodes.retain(|&node| self.can_hit(index, &fault, node));
                 (fault, nodes) = self.draw_action(&fault, &nodes, &mut stream)?;
             }
-            // Only the nodes that serve clients can be members. They come first in the cluster.
-            ConcreteFault::Reconfigure { members } if cluster.served().count() < cluster.size() => {
-                nodes.retain(|node| node.index() < cluster.served().count());
+            // Only the nodes of the first kind can be members. They come first in the cluster.
+            ConcreteFault::Reconfigure { members }
+                if cluster.first_kind().count() < cluster.size() =>
+            {
+                nodes.retain(|node| node.index() < cluster.first_kind().count());
                 *members = Target::List(nodes.iter().copied().map(Target::Node).collect());
             }
             ConcreteFault::Administer { server, .. } => {

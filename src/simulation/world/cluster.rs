@@ -7,7 +7,7 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
-use elara_base::system::{AtMost, NodeKind, OtherHost};
+use elara_base::system::{AtMost, Description, NodeKind, OtherHost};
 
 use crate::world::fault::Target;
 
@@ -79,9 +79,10 @@ pub struct Topology {
     pub names: Vec<String>,
     /// The regions.
     pub regions: Vec<Region>,
-    /// The kinds of nodes, if there are several or the nodes are real servers. Clients use the
-    /// nodes of the first.
+    /// The kinds of nodes, if there are several or the nodes are real servers.
     pub kinds: Vec<Region>,
+    /// The nodes of the kinds that state that they serve clients.
+    pub serving: Vec<NodeId>,
     /// The names that get their nodes during the run, in the order of their times.
     pub roles: Vec<NamedRole>,
     /// The nodes that the nemesis and random targets leave out.
@@ -143,6 +144,9 @@ impl Topology {
                 self.kinds.push(Region { name: kind.name.to_owned(), nodes: nodes.clone() });
             }
 
+            if kind.serves_clients {
+                self.serving.extend(&nodes);
+            }
             if kind.is_spared {
                 self.spared.extend(&nodes);
             }
@@ -153,16 +157,17 @@ impl Topology {
         }
     }
 
-    /// A smaller cluster without regions, which has `sizes[i]` nodes of `kinds[i]`. If there is
-    /// only one kind, the nodes keep their names.
+    /// A smaller cluster without regions, which has `sizes[i]` nodes of the system's kind `i`, and
+    /// its other hosts. If there is only one kind, the nodes keep their names.
     #[must_use]
-    pub fn resized(&self, kinds: &[NodeKind], sizes: &[usize]) -> Self {
+    pub fn resized(&self, system: &Description, sizes: &[usize]) -> Self {
         let names = match sizes {
             [size] => self.names[..*size].to_vec(),
-            _ => Self::names_of_kinds(kinds, sizes),
+            _ => Self::names_of_kinds(&system.kinds, sizes),
         };
         let mut cluster = Self { names, ..Self::default() };
-        cluster.add_kinds(kinds);
+        cluster.add_kinds(&system.kinds);
+        cluster.add_other_hosts(&system.other_hosts);
         cluster
     }
 
@@ -219,10 +224,16 @@ impl Topology {
         (0..(self.size() - self.other_hosts - self.twinned.len()) as u32).map(NodeId)
     }
 
-    /// The nodes to which clients send their operations: all members, or only those of the first
-    /// kind if there are several kinds.
-    pub fn served(&self) -> impl Iterator<Item = NodeId> + use<> {
+    /// The members of the first kind. Only they vote, and only they can be reconfigured.
+    pub fn first_kind(&self) -> impl Iterator<Item = NodeId> + use<> {
         self.members().take(self.kinds.first().map_or(usize::MAX, |kind| kind.nodes.len()))
+    }
+
+    /// The nodes to which clients send their operations, in order: those of the kinds that serve
+    /// clients, or else those of the first kind.
+    #[must_use]
+    pub fn served(&self) -> Vec<NodeId> {
+        if self.serving.is_empty() { self.first_kind().collect() } else { self.serving.clone() }
     }
 
     /// The number of nodes.

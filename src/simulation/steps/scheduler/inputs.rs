@@ -62,14 +62,15 @@ impl Scheduler<'_, '_> {
 
     /// The node itself if it serves clients, or else one that does.
     fn server_for(&mut self, node: NodeId) -> NodeId {
-        let servers = self.servers();
+        let mut servers = self.stepper.simulation.options.cluster.served();
+        servers.retain(|node| self.participants.contains(node));
         if servers.contains(&node) { node } else { self.random.one_of(&servers) }
     }
 
-    /// The nodes that serve clients, and can be members.
-    fn servers(&self) -> Vec<NodeId> {
-        let served = self.stepper.simulation.options.cluster.served();
-        served.filter(|node| self.participants.contains(node)).collect()
+    /// The nodes that can be members.
+    fn possible_members(&self) -> Vec<NodeId> {
+        let nodes = self.stepper.simulation.options.cluster.first_kind();
+        nodes.filter(|node| self.participants.contains(node)).collect()
     }
 
     /// Lets a node take a random action: mostly this one, if it has any.
@@ -94,7 +95,7 @@ impl Scheduler<'_, '_> {
         let strategy = std::mem::replace(&mut self.strategy, undisturbed);
         self.set_partition(self.participants.clone());
         let to = self.server_for(self.leader);
-        self.step(to, Step::Reconfigure { to, members: self.servers() });
+        self.step(to, Step::Reconfigure { to, members: self.possible_members() });
         // Fire the leader's timers until it sends something, such as a heartbeat.
         self.advance(self.leader, Advance::ToNextTimer);
         self.deliver_within_side();
@@ -111,7 +112,7 @@ impl Scheduler<'_, '_> {
     /// cannot be reached, and mostly keeps a majority.
     fn reconfigure(&mut self, to: NodeId) {
         let to = self.server_for(to);
-        let mut members = self.servers();
+        let mut members = self.possible_members();
         self.random.shuffle(&mut members);
         if self.chance(REMOVE_UNREACHABLE) {
             members.sort_by_key(|node| !self.side.contains(node));
@@ -130,9 +131,9 @@ impl Scheduler<'_, '_> {
         self.step(to, Step::Reconfigure { to, members: members.clone() });
         if self.messages_sent() > sent_before {
             // The node has sent something, so we assume that it has begun the change. The change
-            // does not affect the nodes that serve no clients, so they stay members.
-            let servers = self.servers();
-            members.extend(self.participants.iter().filter(|node| !servers.contains(node)));
+            // does not affect the nodes of other kinds, so they stay members.
+            let possible = self.possible_members();
+            members.extend(self.participants.iter().filter(|node| !possible.contains(node)));
             self.views[to.index()].members = members;
         }
     }

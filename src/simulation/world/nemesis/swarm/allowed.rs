@@ -48,6 +48,12 @@ impl AllowedFaults {
         Some(Self { scope, choices, has_default_kinds: named.contains(&DEFAULT_KINDS) })
     }
 
+    /// Whether some seed may have a fault of this kind.
+    #[must_use]
+    pub fn has(&self, kind: SwarmKind) -> bool {
+        self.choices.iter().any(|choice| choice.kind == kind)
+    }
+
     /// The kinds that some seed may have in its schedule.
     pub fn kinds(&self) -> impl Iterator<Item = FaultKind> {
         self.choices.iter().map(|choice| choice.family)
@@ -98,9 +104,5 @@ impl AllowedFaults {
         } else {
             HealScope::Majority
         }
-    }
-
-    fn has(&self, kind: SwarmKind) -> bool {
-        self.choices.iter().any(|choice| choice.kind == kind)
     }
 }
