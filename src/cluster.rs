@@ -11,15 +11,15 @@ use elara_base::node::Node;
 use elara_base::node::host::{Host, MessageTraits, NodeHost};
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::GroupId;
+use elara_base::system::survived::Fault;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, NodeConfig, SystemConfig};
 use elara_checkers::invariant::{Invariant, InvariantResult, NodeStates, StateFormat};
 use elara_checkers::{Checker, When};
 use elara_run::default_scenario::default_scenario;
 use elara_run::systems::System;
 use elara_scenario::{Scenario, ScenarioError};
-use elara_workloads::Workload;
 
-use crate::definition::{Definition, Fault};
+use crate::definition::{Definition, Operations};
 use crate::nodes::{CodeId, NodeCount, Nodes, ProcessFactory};
 
 /// The faults of the asynchronous model.
@@ -27,8 +27,8 @@ const DEFAULT_FAULTS: [Fault; 3] = [Fault::Partition, Fault::Link, Fault::Pause]
 
 /// A system under test: its kinds of nodes, the faults that it survives, and its invariants.
 ///
-/// `N` is the type of its first kind of node. Clients use that kind. Invariants see all nodes of
-/// that type, unless they ask for [another](NodeStates::of).
+/// `N` is the type of its first kind of node. Invariants see all nodes of that type, unless
+/// they ask for [another](NodeStates::of).
 ///
 /// ```
 /// use elara::prelude::*;
@@ -118,11 +118,14 @@ impl<N: Node> Cluster<N> {
         self.with_kind(nodes)
     }
 
-    /// Adds three clients with this workload, such as
-    /// [`REGISTER`](crate::workload::REGISTER). They send their requests to the first kind of node.
-    /// elara checks their history, and that they are served again after the faults.
-    pub fn clients(mut self, workload: &'static Workload) -> Self {
-        self.definition.set_workload(workload);
+    /// Adds three clients, with a workload such as [`&REGISTER`](crate::workload::REGISTER), or
+    /// with functions such as `&["bump"]`. elara checks their history as far as it knows the
+    /// functions, and that they are served again after the faults.
+    ///
+    /// They send their requests to the kinds that [serve clients](Nodes::serves_clients), or else
+    /// to the first kind.
+    pub fn clients(mut self, operations: impl Into<Operations>) -> Self {
+        self.definition.set_clients(operations.into());
         self
     }
 
@@ -158,7 +161,7 @@ impl<N: Node> Cluster<N> {
     }
 
     fn try_scenario(&self) -> Result<Scenario, ScenarioError> {
-        default_scenario(self, &self.definition.changes)
+        default_scenario(self)
     }
 
     /// Whether `expect_ok` must skip this cluster. That happens only with async services.
@@ -178,7 +181,7 @@ impl<N: Node> System for Cluster<N> {
     }
 
     fn default_scenario_digest(&self) -> Option<u64> {
-        Some(Digest::of(&(&self.definition.changes, &self.code_ids)))
+        Some(Digest::of(&self.code_ids))
     }
 
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {

@@ -2,83 +2,67 @@
 //! both builders.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use elara_base::system::survived::{Fault, swarm_kinds};
 use elara_base::system::{
-    Ablation, Assumption, Author, Description, HostProfile, NodeKind, OptionKind, OptionSchema,
+    Ablation, Assumption, Author, DefaultClients, Description, NodeKind, OptionKind, OptionSchema,
     SwarmKind,
 };
 use elara_checkers::Checker;
 use elara_checkers::invariant::{Invariant, StateFormat};
 use elara_scenario::name_hint;
 use elara_workloads::{WORKLOADS, Workload};
-use serde_json::json;
 
-/// A kind of fault that a cluster may have to survive.
-///
-/// Rust nodes get [`Partition`](Self::Partition), [`Link`](Self::Link) and [`Pause`](Self::Pause)
-/// by default, which is the asynchronous model. Async services also get [`Crash`](Self::Crash),
-/// [`PowerFailure`](Self::PowerFailure) and [`SlowDisk`](Self::SlowDisk).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Fault {
-    /// The network is partitioned for a while, in any shape. TCP connections are also reset.
-    Partition,
-    /// One-way and partial cuts around the nodes that the cluster needs last for ever. Raft needs
-    /// pre-vote and check-quorum for that. It takes effect only together with `may_lose`.
-    LastingCut,
-    /// Links lose, duplicate, delay and reorder messages.
-    Link,
-    /// A process is suspended, so its timers are late.
-    Pause,
-    /// A process dies and restarts. Only its disk survives.
-    Crash,
-    /// Machines lose power and restart, also all at once. Unsynced data may be lost or torn.
-    PowerFailure,
-    /// Processes are asked to stop and are restarted, also one after the other in a new version.
-    Shutdown,
-    /// Wall clocks jump, and all clocks drift.
-    ClockSkew,
-    /// Disks become up to 256 times slower.
-    SlowDisk,
-    /// Disks return errors, are full, or stall.
-    DiskError,
-    /// The disks of a minority silently change synced data.
-    DiskCorruption,
-    /// The disks of a minority are replaced by empty ones.
-    DiskLoss,
-    /// The disks of a minority are replaced by older copies.
-    DiskRollback,
-    /// An administrator changes the members, with the client operation `reconfigure`.
-    Reconfigure,
+/// The operations of a cluster's clients: a workload such as `&REGISTER`, or the names of functions
+/// such as `&["read", "bump"]`.
+#[derive(Clone, Copy, Debug)]
+pub enum Operations {
+    /// A workload, with its checkers.
+    Workload(&'static Workload),
+    /// These functions, with equal weights. Any name that elara does not define is one of your own.
+    Functions(&'static [&'static str]),
 }
 
-impl Fault {
-    /// The kinds of random faults that it stands for.
-    fn swarm_kinds(self, host: HostProfile) -> Vec<SwarmKind> {
-        use SwarmKind as Kind;
+impl From<&'static Workload> for Operations {
+    fn from(workload: &'static Workload) -> Self {
+        Self::Workload(workload)
+    }
+}
 
-        match self {
-            Self::Partition if host.has_tcp => {
-                [Kind::PARTITIONS, &[Kind::ResetConnections]].concat()
-            }
-            Self::Partition => Kind::PARTITIONS.to_vec(),
-            Self::LastingCut => Vec::new(),
-            Self::Link => vec![Kind::Link, Kind::SlowLink],
-            Self::Pause if host.has_tcp => vec![Kind::Pause, Kind::Freeze],
-            Self::Pause => vec![Kind::Pause],
-            Self::Crash => vec![Kind::Crash],
-            Self::PowerFailure => Kind::POWER_FAILURES.to_vec(),
-            Self::Shutdown => vec![Kind::Stop, Kind::Upgrade],
-            Self::ClockSkew => vec![Kind::ClockStep, Kind::ClockDrift],
-            Self::SlowDisk => vec![Kind::Slower],
-            Self::DiskError => Kind::DISK_ERRORS.to_vec(),
-            Self::DiskCorruption => {
-                vec![Kind::BitRot, Kind::MisdirectedWrite, Kind::LatentSectors, Kind::Damage]
-            }
-            Self::DiskLoss => vec![Kind::Wipe],
-            Self::DiskRollback => vec![Kind::Restore],
-            Self::Reconfigure => vec![Kind::Reconfigure],
-        }
+impl<const N: usize> From<&'static [&'static str; N]> for Operations {
+    fn from(functions: &'static [&'static str; N]) -> Self {
+        Self::Functions(functions)
+    }
+}
+
+/// The value of a plain parameter: a `Duration`, a `u64` or a `&'static str`.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Parameter {
+    /// A duration above zero.
+    Duration(Duration),
+    /// A whole number.
+    Number(u64),
+    /// Any text.
+    Text(&'static str),
+}
+
+impl From<Duration> for Parameter {
+    fn from(duration: Duration) -> Self {
+        Self::Duration(duration)
+    }
+}
+
+impl From<u64> for Parameter {
+    fn from(number: u64) -> Self {
+        Self::Number(number)
+    }
+}
+
+impl From<&'static str> for Parameter {
+    fn from(text: &'static str) -> Self {
+        Self::Text(text)
     }
 }
 
@@ -92,10 +76,6 @@ pub struct Definition {
     invariants: Vec<Invariant>,
     checkers: Vec<Box<CheckerFactory>>,
     pub state_format: StateFormat,
-    /// The changes of the default scenario.
-    pub changes: Vec<String>,
-    /// The safeguards that these changes turn off.
-    without: Vec<String>,
     /// If set, the definition is *sealed*: further changes would be ignored, so `edit` panics with
     /// this message.
     pub sealed_because: Option<&'static str>,
@@ -111,8 +91,6 @@ impl Definition {
             invariants: Vec::new(),
             checkers: Vec::new(),
             state_format: StateFormat::default(),
-            changes: Vec::new(),
-            without: Vec::new(),
             sealed_because: None,
         };
         for &fault in survives {
@@ -141,7 +119,7 @@ impl Definition {
         self.assume_no(fault);
 
         let description = self.edit();
-        description.survives.extend(fault.swarm_kinds(description.host));
+        description.survives.extend(swarm_kinds(fault, description.host));
         description.survives_lasting_cuts |= fault == Fault::LastingCut;
         description.relies_on = assumptions(&description.survives);
     }
@@ -150,7 +128,7 @@ impl Definition {
     #[track_caller]
     pub fn assume_no(&mut self, fault: Fault) {
         let description = self.edit();
-        let kinds = fault.swarm_kinds(description.host);
+        let kinds = swarm_kinds(fault, description.host);
         description.survives.retain(|kind| !kinds.contains(kind));
         description.survives_lasting_cuts &= fault != Fault::LastingCut;
         description.relies_on = assumptions(&description.survives);
@@ -159,33 +137,75 @@ impl Definition {
     /// Adds a kind of node.
     #[track_caller]
     pub fn add_kind(&mut self, kind: NodeKind) {
-        if let Err(problem) = check_kind(&kind, &self.description.kinds) {
-            panic!("the cluster {} makes no sense: {problem}", self.description.name);
-        }
+        self.check_kind(&kind, &self.description.kinds);
         self.edit().kinds.push(kind);
     }
 
-    /// Changes the only kind of node. The code of the nodes is not affected, so this also works on
-    /// a sealed definition.
-    #[track_caller]
-    pub fn edit_kind(&mut self, change: impl FnOnce(&mut NodeKind)) {
-        let sealed_because = self.sealed_because.take();
-        let mut kind = self.edit().kinds.pop().expect("a cluster has a kind of node");
-        change(&mut kind);
-
-        self.add_kind(kind);
-        self.sealed_because = sealed_because;
+    /// Begins a change that the code of the nodes cannot notice. It also works on a sealed
+    /// definition.
+    pub fn edit_for_scenarios(&mut self) -> &mut Description {
+        Arc::make_mut(&mut self.description)
     }
 
-    /// Sets the workload of the scenarios that name none.
+    /// Changes the only kind of node.
     #[track_caller]
-    pub fn set_workload(&mut self, workload: &'static Workload) {
-        let description = self.edit();
-        description.default_workload = Some(workload.name);
-        description.workloads.clear();
-        if !WORKLOADS.contains(&workload) {
-            description.workloads.push(workload);
+    pub fn edit_kind(&mut self, change: impl FnOnce(&mut NodeKind)) {
+        let mut kind = self.description.kinds[0];
+        change(&mut kind);
+        self.check_kind(&kind, &[]);
+        self.edit_for_scenarios().kinds[0] = kind;
+    }
+
+    #[track_caller]
+    fn check_kind(&self, kind: &NodeKind, earlier: &[NodeKind]) {
+        if let Err(problem) = check_kind(kind, earlier) {
+            panic!("the cluster {} makes no sense: {problem}", self.description.name);
         }
+    }
+
+    /// Sets the clients of the scenarios that state none.
+    #[track_caller]
+    pub fn set_clients(&mut self, operations: Operations) {
+        let description = self.edit();
+        description.workloads.clear();
+        description.default_clients = match operations {
+            Operations::Functions(functions) => DefaultClients::Functions(functions),
+            Operations::Workload(workload) => {
+                if !WORKLOADS.contains(&workload) {
+                    description.workloads.push(workload);
+                }
+                DefaultClients::Workload(workload.name)
+            }
+        };
+    }
+
+    /// Adds checkers to those that the cluster promises.
+    #[track_caller]
+    pub fn promise(&mut self, checkers: &[&'static str]) {
+        self.edit().promises.get_or_insert_default().extend(checkers);
+    }
+
+    #[track_caller]
+    pub fn add_fault_point(&mut self, name: &'static str) {
+        let points = &mut self.edit().fault_points;
+        if !points.contains(&name) {
+            points.push(name);
+        }
+    }
+
+    /// Adds a setting that no seed varies.
+    #[track_caller]
+    pub fn add_parameter(&mut self, name: &'static str, default: Parameter) {
+        self.check_is_new(name);
+        let kind = match default {
+            Parameter::Duration(Duration::ZERO) => panic!("`{name}` must be longer than zero"),
+            Parameter::Duration(duration) => OptionKind::Duration(duration),
+            Parameter::Number(number) => OptionKind::Number(number),
+            Parameter::Text(text) => OptionKind::Text(text),
+        };
+
+        let about = "a parameter of the nodes";
+        self.edit().options.push(OptionSchema { name, kind, about, exceeds: &[] });
     }
 
     /// Adds a setting that seeds vary.
@@ -195,7 +215,7 @@ impl Definition {
         let is_empty = matches!(kind, OptionKind::Limit(0) | OptionKind::Choice([]));
         assert!(!is_empty, "`{name}` has no value; a limit is at least 1, and a choice has a word");
 
-        let about = "a setting that the seeds of a swarm vary";
+        let about = "a setting that the seeds vary";
         self.edit().options.push(OptionSchema { name, kind, about, exceeds: &[] });
     }
 
@@ -205,18 +225,18 @@ impl Definition {
         self.edit().ablations.push(Ablation { name, about: without_it, violates: &[] });
     }
 
-    /// Turns a safeguard off in the default scenario. The new change lists all safeguards that are
-    /// off, because it replaces any earlier value of `without`.
+    /// Turns a safeguard off in the scenarios that do not say which are off.
     #[track_caller]
     pub fn turn_off(&mut self, name: &str) {
-        let names = || self.description.ablations.iter().map(|safeguard| safeguard.name);
-        let is_known = names().any(|known| known == name);
-        assert!(is_known, "there is no safeguard `{name}`; {}", name_hint(name, names()));
+        let names = self.description.ablations.iter().map(|safeguard| safeguard.name);
+        let Some(name) = names.clone().find(|known| *known == name) else {
+            panic!("there is no safeguard `{name}`; {}", name_hint(name, names));
+        };
 
-        if !self.without.iter().any(|off| off == name) {
-            self.without.push(name.to_owned());
+        let off = &mut self.edit().default_without;
+        if !off.contains(&name) {
+            off.push(name);
         }
-        self.changes.push(format!("without={}", json!(self.without)));
     }
 
     #[track_caller]
@@ -404,12 +424,13 @@ macro_rules! cluster_methods {
         }
 
         /// Names the built-in checkers that the cluster must pass, such as `durability`, in place
-        /// of the usual ones. If one has nothing to check, the run is *unknown*.
+        /// of the usual ones and that of the clients' workload. Further calls add to them. If one
+        /// has nothing to check, the run is *unknown*.
         /// [The reference] says which claims they need.
         ///
         /// [The reference]: https://docs.rs/crate/elara/latest/source/docs/reference/claims.md
         pub fn promises(mut self, checkers: &[&'static str]) -> Self {
-            self.definition.edit().promises = Some(checkers.to_vec());
+            self.definition.promise(checkers);
             self
         }
 
@@ -425,8 +446,8 @@ macro_rules! cluster_methods {
             self
         }
 
-        /// Turns a [safeguard](Self::safeguard) off in the default scenario, which plants its bug.
-        /// Call it again to turn off another one too.
+        /// Turns a [safeguard](Self::safeguard) off, which plants its bug, unless a scenario has
+        /// its own key `without`. Call it again to turn off another one too.
         ///
         /// # Panics
         /// If no such safeguard is declared yet.
@@ -468,9 +489,25 @@ macro_rules! cluster_methods {
             self
         }
 
+        /// Declares a plain parameter with its default, such as a timeout. No seed varies it, but
+        /// a scenario, `--set` and `--vary` can, as `system.options.NAME`. Nodes read it with
+        /// `config.duration(name)`, `config.number(name)` or `config.text(name)`.
+        ///
+        /// # Panics
+        /// If another setting has this name, or `default` is a duration of zero.
+        #[track_caller]
+        pub fn parameter(
+            mut self,
+            name: &'static str,
+            default: impl Into<$crate::system::Parameter>,
+        ) -> Self {
+            self.definition.add_parameter(name, default.into());
+            self
+        }
+
         /// Declares a place at which the code asks `fault_point(name)` whether it should fail.
         pub fn fault_point(mut self, name: &'static str) -> Self {
-            self.definition.edit().fault_points.push(name);
+            self.definition.add_fault_point(name);
             self
         }
 
@@ -489,8 +526,9 @@ macro_rules! cluster_methods {
 
         /// Changes the [default scenario](Self::scenario), in the syntax of `--set`:
         /// `duration=20s`. As in a file, a swarm may still vary the value unless `fixed` lists it.
+        /// A test of another scenario names the changes that it lacks as "Not tested".
         pub fn set(mut self, change: impl Into<String>) -> Self {
-            self.definition.changes.push(change.into());
+            self.definition.edit_for_scenarios().default_changes.push(change.into());
             self
         }
 

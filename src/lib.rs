@@ -69,6 +69,7 @@ pub use crate::nodes::Nodes;
 pub mod internal {
     pub use elara_base::system::{OptionKind, SWITCH, SessionSupport};
     pub use elara_explore::testing::expect_ok_for;
+    pub use elara_run::default_scenario::parse as parse_default_scenario;
     pub use elara_run::systems::{HostRecord, HostResult, PlannedRun, Simulate};
 
     pub use crate::definition::Definition;
@@ -149,12 +150,13 @@ pub mod node {
 /// The types that the methods of a [`Cluster`] take.
 pub mod system {
     pub use elara_base::system::AtMost;
+    pub use elara_base::system::survived::Fault;
     pub use elara_checkers::invariant::{InvariantResult, NodeStates};
     #[cfg(feature = "programs")]
     pub use elara_run::programs::programs_with;
     pub use elara_run::systems::System;
 
-    pub use crate::definition::Fault;
+    pub use crate::definition::{Operations, Parameter};
     pub use crate::nodes::NodeCount;
 }
 
@@ -175,11 +177,21 @@ pub mod workload {
     pub use elara_base::history::{Fails, Function, Phrases, ValueShape};
     pub use elara_checkers::{ClientCall, ClientCalls, VisibilityDeadline};
     pub use elara_workloads::Workload;
+    pub use elara_workloads::bank::BANK;
+    pub use elara_workloads::commands::COMMANDS;
+    pub use elara_workloads::counter::{COUNTER, G_COUNTER, PN_COUNTER};
+    pub use elara_workloads::echo::ECHO;
     pub use elara_workloads::generator::{Choices, OperationGenerator, RunPlan};
     pub use elara_workloads::ids::UNIQUE_IDS;
-    pub use elara_workloads::key_value::{CAS_REGISTER, KEY_VALUE, REGISTER};
+    pub use elara_workloads::key_value::{CAS_REGISTER, KEY_VALUE, KV, REGISTER};
     pub use elara_workloads::level::{Conditions, Level};
-    pub use elara_workloads::transactions::LIST_APPEND;
+    pub use elara_workloads::lock::LOCK;
+    pub use elara_workloads::log::KAFKA;
+    pub use elara_workloads::mutex::{FENCED_LOCK, MUTEX};
+    pub use elara_workloads::queue::{JOB_QUEUE, QUEUE};
+    pub use elara_workloads::set::{BROADCAST, G_SET, SET};
+    pub use elara_workloads::transactions::{LIST_APPEND, MULTI_REGISTER, RW_REGISTER};
+    pub use elara_workloads::watch::WATCH;
 }
 
 /// Claims: a node's reports about its own state, such as "I lead term 3". They let the built-in

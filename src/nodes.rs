@@ -41,7 +41,7 @@ impl NodeCount for RangeInclusive<usize> {
 
 type NodeFactory<N> = dyn Fn(&NodeConfig) -> N + Send + Sync;
 type DrawAction<N> = dyn Fn(&mut Stream, &NodeConfig) -> Box<dyn DrawnAction<N>> + Send + Sync;
-type WriteState<N> = dyn Fn(&N, &mut dyn fmt::Write) -> fmt::Result + Send + Sync;
+type StateOf<N> = dyn Fn(&N) -> Box<dyn Debug + '_> + Send + Sync;
 
 /// Creates the processes of one kind for a run.
 pub(crate) type ProcessFactory<M> =
@@ -50,7 +50,7 @@ pub(crate) type ProcessFactory<M> =
 /// Nodes that run the same code: a *kind*, such as the brokers of a [`Cluster`](crate::Cluster).
 ///
 /// The other type parameters only carry requirements. `S` must implement `Debug`: it is the node
-/// itself, or the result of [`show`](Self::show). `H` must implement `Hash`: it is the message,
+/// itself, unless there is a [`show`](Self::show). `H` must implement `Hash`: it is the message,
 /// unless there is a [`message_kind`](Self::message_kind).
 ///
 /// ```
@@ -72,7 +72,7 @@ pub(crate) type ProcessFactory<M> =
 /// let counters = Nodes::new("counter", 3..=5, |_| Counter::default())
 ///     .may_lose(AtMost::Minority)
 ///     .action(|random, _| Add(2 * random.below(5)), |node, Add(amount), _| node.total += amount)
-///     .show(|node| node.total);
+///     .show(|node| Box::new(node.total));
 ///
 /// Cluster::new("counters", counters)
 ///     .always("even", |nodes| nodes.iter().all(|node| node.total % 2 == 0))
@@ -91,7 +91,7 @@ struct NodeCode<N: Node> {
     ids: Vec<CodeId>,
     role_of: Option<RoleOf<N>>,
     actions: Vec<Arc<DrawAction<N>>>,
-    write_state: Option<Box<WriteState<N>>>,
+    state_of: Option<Box<StateOf<N>>>,
     message_kind: Option<fn(&N::Message) -> &dyn Debug>,
     message_size: Option<fn(&N::Message) -> usize>,
 }
@@ -136,7 +136,7 @@ impl<N: Node> Nodes<N> {
             factory: Arc::new(factory),
             role_of: None,
             actions: Vec::new(),
-            write_state: None,
+            state_of: None,
             message_kind: None,
             message_size: None,
         };
@@ -165,6 +165,13 @@ impl<N: Node, S, H> Nodes<N, S, H> {
     /// service. In stepped runs, their messages and timers may still be late.
     pub const fn spared(mut self) -> Self {
         self.code.kind.is_spared = true;
+        self
+    }
+
+    /// Lets clients send their requests to these nodes, such as gateways, and to no kind without
+    /// this statement. If no kind has it, clients use the first.
+    pub const fn serves_clients(mut self) -> Self {
+        self.code.kind.serves_clients = true;
         self
     }
 
@@ -211,12 +218,13 @@ impl<N: Node, S, H> Nodes<N, S, H> {
 
     /// Chooses the state that counterexamples show of a node, in place of its own `Debug` text. The
     /// node then need not implement `Debug`. Invariants still see all of it.
-    pub fn show<Shown: Debug>(
+    ///
+    /// The box lets the state borrow from the node: `|node| Box::new((node.term, &node.log))`.
+    pub fn show(
         self,
-        state_of: impl Fn(&N) -> Shown + Send + Sync + 'static,
-    ) -> Nodes<N, Shown, H> {
-        let write = move |node: &N, text: &mut dyn fmt::Write| write!(text, "{:?}", state_of(node));
-        let code = NodeCode { write_state: Some(Box::new(write)), ..self.code };
+        state_of: impl Fn(&N) -> Box<dyn Debug + '_> + Send + Sync + 'static,
+    ) -> Nodes<N, (), H> {
+        let code = NodeCode { state_of: Some(Box::new(state_of)), ..self.code };
         Nodes { code, requirements: PhantomData }
     }
 
@@ -275,12 +283,15 @@ impl<N: Node, S, H> Nodes<N, S, H> {
     where
         S: Debug + 'static,
     {
-        let NodeCode { factory, role_of, actions, write_state, .. } = self.code;
-        match write_state {
-            // A state without any data has nothing to show.
-            _ if size_of::<S>() == 0 => {}
-            Some(write) => format.add(write),
-            None => format.add(|node: &N, text| write!(text, "{:?}", cast::<S>(node))),
+        let NodeCode { factory, role_of, actions, state_of, .. } = self.code;
+        // A state without any data has nothing to show.
+        match state_of {
+            Some(state_of) => format.add(move |node: &N, text| {
+                let state = state_of(node);
+                (size_of_val(&*state) > 0).then(|| write!(text, "{state:?}"))
+            }),
+            None if size_of::<S>() == 0 => {}
+            None => format.add(|node: &N, text| Some(write!(text, "{:?}", cast::<S>(node)))),
         }
 
         Box::new(move |system, group| {

@@ -14,6 +14,7 @@ pub mod inputs;
 mod kinds;
 mod lower_bound;
 mod node_config;
+pub mod survived;
 mod swarm_kind;
 
 use std::any::Any;
@@ -75,8 +76,12 @@ pub struct Description {
     pub standard_functions: &'static [&'static str],
     /// Your own workloads, which its scenarios can name besides those of elara.
     pub workloads: Vec<&'static dyn OwnWorkload>,
-    /// The name of the workload of a scenario that names none.
-    pub default_workload: Option<&'static str>,
+    /// The clients of a scenario that states none.
+    pub default_clients: DefaultClients,
+    /// The patterns that are off in a scenario that lists none.
+    pub default_without: Vec<&'static str>,
+    /// The changes of its default scenario, each `PATH=VALUE`.
+    pub default_changes: Vec<String>,
     /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of
     /// each operation is nil.
     pub keys_max: u64,
@@ -129,6 +134,17 @@ pub struct Description {
     pub other_hosts: Vec<OtherHost>,
     /// Its texts for `elara explain` and for lessons.
     pub presentation: Presentation,
+}
+
+/// The clients that a user's cluster has by default: three, or none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DefaultClients {
+    /// There are none.
+    None,
+    /// They run the workload of this name.
+    Workload(&'static str),
+    /// They call these functions with equal weights; `read` and `write` if there are none.
+    Functions(&'static [&'static str]),
 }
 
 /// The author of a [`Description`].
@@ -217,7 +233,9 @@ impl Description {
             arguments: &[],
             standard_functions: &functions::STANDARD,
             workloads: Vec::new(),
-            default_workload: None,
+            default_clients: DefaultClients::None,
+            default_without: Vec::new(),
+            default_changes: Vec::new(),
             host: HostProfile::RUST_NODES,
             file_system: FileSystem::Posix,
             keys_max: u64::MAX,
@@ -391,6 +409,8 @@ pub enum OptionKind {
     Duration(Duration),
     /// A range of durations: its minimum and its maximum, both above zero.
     DurationRange(Duration, Duration),
+    /// Any whole number.
+    Number(u64),
     /// A whole number of at least 1.
     Count(u64),
     /// A whole number of at least 1, with its default and its maximum. Use it if nodes allocate
@@ -403,7 +423,7 @@ pub enum OptionKind {
     Size(u64),
     /// One of these words; the first is the default.
     OneOf(&'static [&'static str]),
-    /// One of these words. Each seed of a swarm draws one, unless the scenario states it.
+    /// One of these words. Each seed draws one, unless the scenario states it.
     Choice(&'static [&'static str]),
     /// Any text that is not executed.
     Text(&'static str),
@@ -423,7 +443,7 @@ pub enum OptionValue {
     Duration(Duration),
     /// The minimum and the maximum of a duration.
     DurationRange(Duration, Duration),
-    /// A whole number of at least 1.
+    /// A whole number.
     Count(u64),
     /// A size in bytes.
     Size(u64),
@@ -444,9 +464,10 @@ impl OptionKind {
         Some(match self {
             Self::Duration(duration) => OptionValue::Duration(duration),
             Self::DurationRange(low, high) => OptionValue::DurationRange(low, high),
-            Self::Count(count) | Self::CountUpTo(count, _) | Self::Limit(count) => {
-                OptionValue::Count(count)
-            }
+            Self::Number(count)
+            | Self::Count(count)
+            | Self::CountUpTo(count, _)
+            | Self::Limit(count) => OptionValue::Count(count),
             Self::Size(size) => OptionValue::Size(size),
             Self::OneOf(words) | Self::Choice(words) => OptionValue::Word(words[0]),
             Self::Text(text) => OptionValue::Text(text.to_owned()),

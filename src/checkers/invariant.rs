@@ -36,12 +36,12 @@ type WriteState = dyn Fn(&dyn Any, &mut dyn fmt::Write) -> Option<fmt::Result> +
 pub struct StateFormat(Vec<Arc<WriteState>>);
 
 impl StateFormat {
-    /// Shows nodes of the type `N` with this function.
+    /// Shows nodes of the type `N` with this function. It returns `None` if it shows nothing.
     pub fn add<N: 'static>(
         &mut self,
-        write: impl Fn(&N, &mut dyn fmt::Write) -> fmt::Result + Send + Sync + 'static,
+        write: impl Fn(&N, &mut dyn fmt::Write) -> Option<fmt::Result> + Send + Sync + 'static,
     ) {
-        self.0.push(Arc::new(move |memory, text| Some(write(memory.downcast_ref()?, text))));
+        self.0.push(Arc::new(move |memory, text| write(memory.downcast_ref()?, text)));
     }
 
     /// Whether it shows no node.

@@ -42,7 +42,7 @@ pub struct SweepReport {
     /// A sentence for each common kind of fault that the cluster does not claim to survive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
-    pub faults_off: Vec<String>,
+    pub not_tested: Vec<String>,
     /// Whether a swarm has drawn the faults. The metrics then say little about the system.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]

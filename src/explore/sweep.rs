@@ -296,7 +296,7 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
         system: scenario.subject().to_owned(),
         without: scenario.patterns_off_with(&options.without),
         searches_off: elara_run::searches_off(scenario),
-        faults_off: elara_run::faults_off(scenario),
+        not_tested: elara_run::not_tested(scenario),
         is_swarm: matches!(scenario.nemesis, Nemesis::Swarm(_)),
         seeds: options.seeds,
         shard: options.shard,

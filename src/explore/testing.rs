@@ -22,7 +22,7 @@ pub use crate::this_test::command_of_this_test;
 use elara_base::system::Description;
 use elara_base::words::count_of;
 use elara_checkers::When;
-pub use elara_run::faults_off;
+pub use elara_run::not_tested;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, difference_notice};
 pub use elara_run::report::{Exposure, Tolerance};
@@ -171,14 +171,14 @@ fn expect_ok_until(
 
     let is_unreached = |name: &&str| report.checkers.get(*name).is_some_and(|runs| runs.held == 0);
     expect_reached(&coverage_points(system).filter(is_unreached).collect::<Vec<_>>(), runs);
-    print_summary(name, report.ok, &report.exposure, &report.faults_off);
+    print_summary(name, report.ok, &report.exposure, &report.not_tested);
 }
 
 /// Prints a summary of a test that has passed `runs` runs. The test harness shows it with
 /// `--nocapture`.
-pub fn print_summary(name: &str, runs: u64, exposure: &Exposure, faults_off: &[String]) {
+pub fn print_summary(name: &str, runs: u64, exposure: &Exposure, not_tested: &[String]) {
     let mut lines = vec![format!("{name}: {} ok", count_of(runs, "run"))];
-    for (label, text) in exposure.summary(faults_off) {
+    for (label, text) in exposure.summary(not_tested) {
         lines.push(format!("  {label:<11} {text}"));
     }
     println!("{}", lines.join("\n"));

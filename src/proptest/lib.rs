@@ -61,7 +61,7 @@ use elara::scenario::Scenario;
 use elara::system::System;
 use elara_explore::testing::{
     Exposure, ShrinkBudget, Tolerance, check_case, chosen_seed, coverage_points, expect_reached,
-    faults_off, print_summary, recorded_scenario,
+    not_tested, print_summary, recorded_scenario,
 };
 use proptest::arbitrary::any;
 use proptest::strategy::{Just, NewTree, Strategy, ValueTree};
@@ -133,7 +133,7 @@ struct CaseTally {
     first_rejection: Option<String>,
     /// The name of the scenario, the faults that it lacks, and all that its runs have been through.
     name: String,
-    faults_off: Vec<String>,
+    not_tested: Vec<String>,
     exposure: Exposure,
 }
 
@@ -184,7 +184,7 @@ impl Drop for Cases {
             let unreached = tally.reached.iter().filter(|(_, is_reached)| !**is_reached);
             expect_reached(&unreached.map(|(name, _)| *name).collect::<Vec<_>>(), tally.passed);
             if tally.passed > 0 {
-                print_summary(&tally.name, tally.passed, &tally.exposure, &tally.faults_off);
+                print_summary(&tally.name, tally.passed, &tally.exposure, &tally.not_tested);
             }
         }
     }
@@ -271,7 +271,7 @@ impl Case {
         tally.passed += 1;
         tally.exposure.add(&run.exposure);
         if tally.passed == 1 {
-            tally.faults_off = faults_off(&scenario);
+            tally.not_tested = not_tested(&scenario);
             tally.name = scenario.name;
         }
 

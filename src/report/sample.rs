@@ -271,6 +271,7 @@ fn overview() -> Overview {
             roles: Vec::new(),
             spared: Vec::new(),
             other_hosts: 0,
+            serving: Vec::new(),
             twinned: Vec::new(),
             kinds: Vec::new(),
             names: ["e1", "e2", "w1"].map(str::to_owned).to_vec(),

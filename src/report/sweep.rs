@@ -70,7 +70,7 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
     }
 
     runs(sweep, &mut page);
-    for (label, text) in sweep.exposure.summary(&sweep.faults_off) {
+    for (label, text) in sweep.exposure.summary(&sweep.not_tested) {
         // The table of faults follows.
         page.wrapped_field(if label == "Faults" { "In all" } else { label }, &text);
     }

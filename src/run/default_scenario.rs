@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use elara_base::system::SwarmKind;
 use elara_checkers::{CheckerOptions, Checkers};
-use elara_scenario::{Scenario, ScenarioError, ScenarioFile, duration_text};
+use elara_scenario::{ErrorLocation, Scenario, ScenarioError, ScenarioFile, duration_text};
 use elara_simulation::Simulation;
 use elara_simulation::inspection::NodeTimes;
 use serde_json::{Value, json};
@@ -40,14 +40,13 @@ const LOSS: f64 = 0.01;
 const RECOVERY_TIMEOUTS: u32 = 300;
 const RECOVERY_MIN: Duration = Duration::from_secs(10);
 
-/// The default scenario of a user's Rust nodes, with these changes, each `PATH=VALUE`.
+/// The default scenario of a user's Rust nodes, with the changes that their builder states.
 ///
 /// # Errors
 /// If a change is invalid.
-pub fn default_scenario(
-    system: &dyn System,
-    changes: &[String],
-) -> Result<Scenario, ScenarioError> {
+pub fn default_scenario(system: &dyn System) -> Result<Scenario, ScenarioError> {
+    let changes = &system.description().default_changes;
+
     // An idle cluster shows its timeouts best, but some timers are set only for a request.
     let idle = measure(system, changes, Load::None)?;
     let loaded = measure(system, changes, Load::Usual)?;
@@ -117,24 +116,31 @@ fn measure(
     Ok(Simulation::with_host(options, system.host(config), checkers).measure_times())
 }
 
-/// Completes the keys of a scenario, and reads it.
-fn parse(
+/// Completes the keys of a default scenario, and reads it with these changes. Its name is that of
+/// the system, unless `keys` has one.
+///
+/// # Errors
+/// If a change is invalid, or the statements of the system's builder do not fit together.
+pub fn parse(
     system: &dyn System,
     mut keys: Value,
     changes: &[String],
 ) -> Result<Scenario, ScenarioError> {
     let description = system.description();
+    let name = keys["name"].as_str().unwrap_or(description.name).to_owned();
     keys["elara"] = 1.into();
-    keys["name"] = description.name.into();
+    keys["name"] = name.clone().into();
 
     let text = keys.to_string();
-    let file = ScenarioFile::parse(
-        slice::from_ref(description),
-        description.name,
-        text.as_bytes(),
-        changes,
-    )?;
-    Ok(file.scenario)
+    let file = ScenarioFile::parse(slice::from_ref(description), &name, text.as_bytes(), changes);
+    file.map(|file| file.scenario).map_err(|mut error| {
+        // The user has never seen this text, so its lines mean nothing.
+        if matches!(error.location, ErrorLocation::Line { .. }) {
+            error.location = ErrorLocation::Code(name);
+            error.excerpt = None;
+        }
+        error
+    })
 }
 
 /// The time that the nodes need to react to a failure.

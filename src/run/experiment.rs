@@ -16,11 +16,12 @@
 mod size;
 mod environment;
 pub mod search;
+mod settings;
+pub mod unused;
 
 use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
-use elara_base::system::{OptionKind, OptionSchema, OptionValue};
 use elara_base::trace::FaultKind;
 use elara_scenario::expectations::Checks;
 use elara_scenario::{Scenario, duration_text};
@@ -28,7 +29,6 @@ use elara_simulation::steps::plan::Steps;
 use elara_simulation::steps::strategy::StepStrategy;
 use elara_simulation::world::nemesis::swarm::{
     AllowedFaults, DEFAULT_KINDS, Swarm, SwarmObstacle, SwarmOptions, SwarmScope, obstacle,
-    stream_of,
 };
 use elara_simulation::world::nemesis::{self, Generator, HealScope, Nemesis, SwarmEntry};
 
@@ -88,7 +88,10 @@ impl Experiment {
             searches: Vec::new(),
         };
         match nemesis {
-            Nemesis::Generators(generators) => experiment.draw_generated(generators, seed)?,
+            Nemesis::Generators(generators) => {
+                experiment.draw_generated(generators, seed)?;
+                experiment.draw_settings_without_swarm(seed);
+            }
             Nemesis::Swarm(kinds) => experiment.draw_swarm(&kinds, seed)?,
         }
 
@@ -98,6 +101,7 @@ impl Experiment {
             deployment.drawn.clear();
         }
         scenario.fixed.clear();
+        settings::state_all(scenario);
 
         assert!(scenario.nemesis.is_none(), "a replay must not generate the faults again");
         Ok(experiment)
@@ -136,7 +140,10 @@ impl Experiment {
 
         let scenario = &mut self.scenario;
         let mut changes = draw_settings(scenario, entries, strategy.as_ref(), seed);
-        changes.extend(draw_choices(scenario, seed));
+        if size::depends_on_its_size(scenario) {
+            changes.extend(settings::lower_unstated_limits(scenario, seed));
+        }
+        changes.extend(settings::draw_choices(scenario, seed));
 
         // The new settings, such as fewer nodes, may allow other faults.
         let allowed = allowed_faults(scenario, entries)?;
@@ -164,10 +171,25 @@ impl Experiment {
             Some(HealScope::Core) => self.lines.push(r#""recovery-heals": "core""#.into()),
             Some(HealScope::All) | None => {}
         }
+        self.note_settings(&changes);
+        Ok(())
+    }
+
+    /// Draws the settings of a user's cluster that the scenario does not state. Listed steps are
+    /// one exact run, so they keep the defaults.
+    fn draw_settings_without_swarm(&mut self, seed: u64) {
+        if self.steps.is_none() {
+            let mut changes =
+                Vec::from_iter(settings::lower_unstated_limits(&mut self.scenario, seed));
+            changes.extend(settings::draw_choices(&mut self.scenario, seed));
+            self.note_settings(&changes);
+        }
+    }
+
+    fn note_settings(&mut self, changes: &[String]) {
         if !changes.is_empty() {
             self.lines.push(format!("the settings: {}", changes.join(", ")));
         }
-        Ok(())
     }
 
     /// Makes this a stepped run, and records its kinds of search for the report. A random walk
@@ -240,22 +262,6 @@ fn swarm_options(scenario: &Scenario, seed: u64) -> SwarmOptions {
         allows_partitions_at_elections: !keeps_settings,
         allows_bad_network: !keeps_settings && !search::has_fixed_links(scenario),
     }
-}
-
-/// Picks a random value for each of the system's multiple-choice options that the scenario does not
-/// state. Returns a phrase for each.
-fn draw_choices(scenario: &mut Scenario, seed: u64) -> Vec<String> {
-    let mut phrases = Vec::new();
-    for &OptionSchema { name, kind, .. } in &scenario.system.description.options {
-        if let OptionKind::Choice(words) = kind
-            && scenario.system.options.iter().all(|(stated, _)| stated != name)
-        {
-            let word = stream_of(seed, &format!("the choice {name}")).one_of(words);
-            scenario.system.options.push((name.to_owned(), OptionValue::Word(word)));
-            phrases.push(format!("{name} {word}"));
-        }
-    }
-    phrases
 }
 
 /// Whether the system of a scenario must stay correct under any order of messages and timers, so

@@ -232,7 +232,7 @@ impl Exposure {
 #[doc(hidden)]
 impl Exposure {
     /// The lines that say what a sweep or a test has tested, each with its label. `off` has the
-    /// result of [`faults_off`](crate::faults_off). Lines without content are left out.
+    /// result of [`not_tested`](crate::not_tested). Lines without content are left out.
     #[must_use]
     pub fn summary(&self, off: &[String]) -> Vec<(&'static str, String)> {
         let mut lines = vec![

@@ -56,7 +56,8 @@ use elara_simulation::world::cluster::KindTolerance;
 
 pub use crate::checker_selection::broken_rules;
 use crate::experiment::Experiment;
-pub use crate::experiment::search::{faults_off, searches_off};
+pub use crate::experiment::search::searches_off;
+pub use crate::experiment::unused::not_tested;
 pub use crate::experiment::{expand, survives_steps};
 use crate::options::RunOptions;
 use crate::overview::RunContext;

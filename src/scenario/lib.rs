@@ -411,6 +411,13 @@ impl Scenario {
         }
 
         let description = &self.system.description;
+        if description.is_built_by_user()
+            && let Err((problem, fix)) = description.check_faults()
+        {
+            let problem = format!("{} makes no sense: {problem}", description.name);
+            return Err(Problem::at_key(json, "system", problem).hint(fix));
+        }
+
         self.recovery = description.host.default_recovery();
         self.disk = DiskOptions::of(description.file_system);
         self.network.ordered = description.needs_ordered_links;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use elara_base::system::{DEFAULT_DESCRIPTION, Description};
+use elara_base::system::{DEFAULT_DESCRIPTION, DefaultClients, Description};
 use serde_json::{Value, json};
 
 use crate::error::{Decoded, Document};
@@ -66,8 +66,22 @@ fn default_keys(json: &Json, systems: &[Arc<Description>]) -> Option<Value> {
         kinds => kinds.iter().map(|kind| (kind.name, kind.count_max)).collect(),
     };
     let mut keys = json!({ "system": { "kind": system.name }, "cluster": { "nodes": nodes } });
-    if let Some(workload) = system.default_workload {
-        keys["workload"] = json!({ "kind": workload });
+    match system.default_clients {
+        DefaultClients::None => {}
+        DefaultClients::Workload(name) => keys["workload"] = json!({ "kind": name }),
+        DefaultClients::Functions(functions) => {
+            keys["workload"] = json!({ "clients": [{ "count": 3 }] });
+            // The functions that a scenario states replace these, and do not join them.
+            let states = |key| json.get("workload").is_some_and(|stated| stated.get(key).is_some());
+            if !states("kind") && !states("operations") {
+                for function in functions {
+                    keys["workload"]["operations"][function] = json!(1);
+                }
+            }
+        }
+    }
+    if !system.default_without.is_empty() {
+        keys["without"] = json!(system.default_without);
     }
     Some(keys)
 }

@@ -274,6 +274,7 @@ fn option_schema(kind: OptionKind) -> Value {
     match kind {
         OptionKind::Duration(_) => reference("duration"),
         OptionKind::DurationRange(..) => pair(&reference("duration")),
+        OptionKind::Number(_) => number("integer", 0, u64::MAX),
         OptionKind::Count(_) => number("integer", 1, u64::from(u32::MAX)),
         OptionKind::CountUpTo(_, max) => number("integer", 1, max),
         OptionKind::Limit(_) => number("integer", 1, u64::MAX),

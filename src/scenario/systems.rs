@@ -211,6 +211,7 @@ fn read_option(json: &Json, kind: OptionKind, cluster: &Topology) -> Decoded<Opt
             let (low, high) = range(positive_duration)(json)?;
             OptionValue::DurationRange(low, high)
         }
+        OptionKind::Number(_) => OptionValue::Count(count(0..=u64::MAX)(json)?),
         OptionKind::Count(_) => OptionValue::Count(count(1..=u64::from(u32::MAX))(json)?),
         OptionKind::CountUpTo(_, max) => OptionValue::Count(count(1..=max)(json)?),
         OptionKind::Limit(_) => OptionValue::Count(count(1..=u64::MAX)(json)?),

@@ -23,7 +23,7 @@ use crate::suggest::{self, KnownName};
 use crate::target::REGION;
 use crate::values::{count32, integer, range};
 pub(crate) use crate::workload::kind::read_kind;
-use crate::workload::kind::{CONSISTENCY, KIND};
+use crate::workload::kind::{CONSISTENCY, KIND, is_promised};
 pub use crate::workload::kind::{assumes_a_model, level_name, level_named, why_level_cannot_judge};
 
 impl Named for Routing {
@@ -310,7 +310,9 @@ pub(super) fn defaults_of_kind(json: &Json, context: &Context<'_>) -> Decoded<Wo
     // The checkers of transactions, logs and sessions need each value to have one writer. With
     // `once`, clients never repeat an update whose outcome is unknown.
     workload.once = kind.writes_per_key.is_some();
-    if let Some(level) = context.consistency {
+    let mut levels = (kind.levels)();
+    levels.retain(|level| is_promised(level, context.system()));
+    for level in context.consistency.into_iter().chain(levels) {
         workload.operations.retain(|(function, _)| level.judges(function));
         workload.once |= level.looks_up_writers();
     }

@@ -9,16 +9,16 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 use std::path::PathBuf;
-use std::slice;
 use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::time::Duration;
 
 use elara::checker::{Checker, When};
-use elara::explore::ScenarioFile;
-use elara::internal::{Definition, HostRecord, HostResult, PlannedRun, Simulate};
+use elara::internal::{
+    Definition, HostRecord, HostResult, PlannedRun, Simulate, parse_default_scenario,
+};
 use elara::run::RunError;
 use elara::scenario::{Scenario, ScenarioError};
-use elara::system::{AtMost, Fault, InvariantResult, NodeCount, NodeStates, System};
+use elara::system::{AtMost, Fault, InvariantResult, NodeCount, NodeStates, Operations, System};
 use elara_base::node::host::{Host, NodeHost};
 use elara_base::primitives::file_system::FileSystem;
 use elara_base::system::{
@@ -92,7 +92,6 @@ pub fn service<S: 'static>(
         },
         fixtures: Vec::new(),
         turn_time_max: sandbox::TURN_TIME_MAX,
-        functions: &[],
         other_mains: Vec::new(),
         log_level: LevelFilter::INFO,
         tracer: None,
@@ -115,8 +114,6 @@ pub struct Cluster<S = (), V = S> {
     #[doc(hidden)]
     pub turn_time_max: Duration,
     pub(crate) closures: Vec<Closure>,
-    /// The functions that clients choose from, such as `read`.
-    functions: &'static [&'static str],
     /// The code of each of the description's other hosts.
     other_mains: Vec<Main>,
     pub(crate) log_level: LevelFilter,
@@ -156,18 +153,18 @@ pub(crate) struct Tracer {
 }
 
 impl<S: 'static, V: 'static> Cluster<S, V> {
-    /// Adds clients, whose answers elara checks for linearizability. They choose from `functions`,
-    /// such as `read`, `write`, `cas`, `increment` or `append`; with none, the scenario's workload
-    /// decides. `execute` runs one operation, as a task on the node to which it was sent.
+    /// Adds three clients, with a workload such as `&workload::SET`, or with functions such as
+    /// `&["read", "write", "cas"]`, whose answers elara checks for linearizability. `execute` runs
+    /// one operation, as a task on the node to which it was sent.
     pub fn client<A: IntoReply>(
         mut self,
-        functions: &'static [&'static str],
+        operations: impl Into<Operations>,
         execute: impl AsyncFn(ClientContext<S>, Operation) -> A + Send + Sync + 'static,
     ) -> Self {
-        self.definition.edit();
+        self.definition.set_clients(operations.into());
         self.closures.push(Closure::of(&execute));
         self.service.execute = Some(execute_with(execute));
-        Self { functions, ..self }
+        self
     }
 
     /// Adds a host that runs other code than the service, such as a proxy or an object store.
@@ -242,7 +239,6 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
             fixtures: self.fixtures,
             turn_time_max: self.turn_time_max,
             closures: self.closures,
-            functions: self.functions,
             other_mains: self.other_mains,
             log_level: self.log_level,
             tracer: self.tracer,
@@ -298,7 +294,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         V: fmt::Debug,
     {
         let mut format = StateFormat::default();
-        format.add(|state: &V, text| write!(text, "{state:?}"));
+        format.add(|state: &V, text| Some(write!(text, "{state:?}")));
         self.definition.state_format = format;
         self
     }
@@ -347,26 +343,19 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     fn try_scenario(&self) -> std::result::Result<Scenario, ScenarioError> {
         let name = self.tracer.as_ref().map_or(self.description().name, |tracer| tracer.name);
         let mut scenario = json!({
-            "elara": 1,
             "name": name,
             "system": { "kind": self.description().name },
             "network": { "delay": { "uniform": ["0.5ms", "2ms"] } },
             "disk": { "sync": { "uniform": ["0.5ms", "3ms"] } },
-            "workload": { "clients": [] },
             "duration": "10s",
         });
 
         if self.service.execute.is_some() {
             scenario["workload"] = json!({
-                "clients": [{ "count": 3 }],
                 "keys": 3,
                 "routing": "roaming",
                 "think": { "exponential": "50ms" },
             });
-        }
-        for function in self.functions {
-            // All functions get the same weight.
-            scenario["workload"]["operations"][function] = json!(1);
         }
         if !self.has_scripts() {
             scenario["nemesis"] = json!("swarm");
@@ -375,14 +364,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
             scenario["system"]["options"] = tracer.options.clone();
         }
 
-        let text = scenario.to_string();
-        let file = ScenarioFile::parse(
-            slice::from_ref(self.description()),
-            name,
-            text.as_bytes(),
-            &self.definition.changes,
-        )?;
-        Ok(file.scenario)
+        parse_default_scenario(self, scenario, &self.description().default_changes)
     }
 
     /// Whether this process is a node of a later cluster of the same test.

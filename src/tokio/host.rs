@@ -103,7 +103,7 @@ impl HostContext {
         (0..self.nodes).map(|index| address_of(NodeId(index)).into())
     }
 
-    /// The settings of the run: its safeguards, switches, choices and limits.
+    /// The settings of the run: its safeguards, switches, choices, limits and parameters.
     #[must_use]
     pub fn config(&self) -> NodeConfig {
         NodeConfig::new(self.id, Arc::clone(&self.config))

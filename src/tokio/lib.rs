@@ -97,4 +97,5 @@ pub use {
     elara::history::{Operation, Value},
     elara::node::{NodeId, Reply},
     elara::system::{AtMost, Fault},
+    elara::workload,
 };

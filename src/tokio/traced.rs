@@ -89,7 +89,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
             "invariants cannot see the memory of other processes; put \
             `.view(|state| ..)` before them, with a copy of what they need"
         } else if !description.options.is_empty() || !description.ablations.is_empty() {
-            "safeguards, switches, choices and limits do not reach other processes; use constants"
+            "safeguards and other settings do not reach other processes; use constants"
         } else if !description.fault_points.is_empty() {
             "fault points do not reach other processes; remove them"
         } else if *defined.entry(command.into()).or_insert(self.closures.clone()) != self.closures {

@@ -43,7 +43,7 @@ pub fn opaque<N: Node<Message: Hash>>(
     name: &'static str,
     factory: impl Fn(&NodeConfig) -> N + Send + Sync + 'static,
 ) -> Cluster<N> {
-    let nodes = Nodes::new("node", 1, factory).may_lose(AtMost::Minority).show(|_| ());
+    let nodes = Nodes::new("node", 1, factory).may_lose(AtMost::Minority).show(|_| Box::new(()));
     Cluster::new(name, nodes).survives(OTHER_FAULTS)
 }
 

@@ -1,6 +1,7 @@
 //! The settings of a run, as one node of a user's cluster sees them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::primitives::ids::NodeId;
 use crate::system::SystemConfig;
@@ -95,6 +96,33 @@ impl NodeConfig {
     #[must_use]
     pub fn choice(&self, name: &str) -> &'static str {
         self.system.word(name)
+    }
+
+    /// The value of a parameter that is a duration.
+    ///
+    /// # Panics
+    /// If the cluster has no such parameter.
+    #[must_use]
+    pub fn duration(&self, name: &str) -> Duration {
+        self.system.duration(name)
+    }
+
+    /// The value of a parameter that is a number.
+    ///
+    /// # Panics
+    /// If the cluster has no such parameter.
+    #[must_use]
+    pub fn number(&self, name: &str) -> u64 {
+        self.system.number(name)
+    }
+
+    /// The value of a parameter that is a text.
+    ///
+    /// # Panics
+    /// If the cluster has no such parameter.
+    #[must_use]
+    pub fn text(&self, name: &str) -> String {
+        self.system.text(name)
     }
 }
 

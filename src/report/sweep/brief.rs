@@ -32,7 +32,7 @@ pub(super) fn render(sweep: &SweepReport, page: &mut Page) {
 
 /// The faults, checks and metrics of runs that have passed.
 fn evidence(sweep: &SweepReport, page: &mut Page) {
-    for (label, text) in sweep.exposure.summary(&sweep.faults_off) {
+    for (label, text) in sweep.exposure.summary(&sweep.not_tested) {
         page.wrapped_field(label, &text);
     }
 

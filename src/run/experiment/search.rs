@@ -7,7 +7,6 @@
 //! next message or timer. That scheduler either aims at frequent changes of leader (*leader
 //! churn*), or takes a random *walk*.
 
-use elara_base::system::SwarmKind;
 use elara_base::trace::FaultKind;
 use elara_base::words::join_list;
 use elara_scenario::Scenario;
@@ -160,43 +159,4 @@ fn fixed_key_reason(scenario: &Scenario, keys: &[&str]) -> Option<String> {
         "`{key}` is fixed for all seeds; state its value only in the scenario file, and not with \
          `set`, `--vary` or `fixed`"
     ))
-}
-
-/// Sentences that name the common faults which a user's cluster is not tested with, because it does
-/// not claim to survive them. Each sentence has the call that adds them.
-#[must_use]
-pub fn faults_off(scenario: &Scenario) -> Vec<String> {
-    // For each variant of `Fault`: one of its kinds, its noun, and its name.
-    const COMMON: [(SwarmKind, &str, &str); 7] = [
-        (SwarmKind::Sides, "partitions", "Partition"),
-        (SwarmKind::Link, "bad links", "Link"),
-        (SwarmKind::Pause, "pauses", "Pause"),
-        (SwarmKind::Crash, "crashes", "Crash"),
-        (SwarmKind::PowerFailureOfOne, "power failures", "PowerFailure"),
-        (SwarmKind::ClockStep, "clock skew", "ClockSkew"),
-        (SwarmKind::SyncFailure, "disk errors", "DiskError"),
-    ];
-
-    let system = &scenario.system.description;
-    if !system.is_built_by_user() || scenario.nemesis != Nemesis::Swarm(Vec::new()) {
-        return Vec::new();
-    }
-
-    let mut nouns = Vec::new();
-    let mut variants = Vec::new();
-    for (kind, noun, variant) in COMMON {
-        if !system.survives.contains(&kind) {
-            nouns.push(noun.to_owned());
-            variants.push(format!("Fault::{variant}"));
-        }
-    }
-
-    let mut sentences = Vec::new();
-    if !nouns.is_empty() {
-        sentences.push(format!("{}: add `.survives([{}])`", join_list(nouns), variants.join(", ")));
-    }
-    if !system.tolerates_losses() && scenario.cluster.members().len() > 1 {
-        sentences.push("nodes that are lost for good: add `.may_lose(..)`".to_owned());
-    }
-    sentences
 }

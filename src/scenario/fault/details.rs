@@ -179,7 +179,7 @@ pub fn fault_points(json: &Json, system: &Description) -> Decoded<Vec<&'static s
     }
 
     let hint = if system.host.can_have(FaultKind::FaultPoint) {
-        "name them in its `Description`"
+        "your own cluster declares them with `.fault_point(NAME)`"
     } else {
         "only Rust nodes and async services that are not traced can have them"
     };

@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use elara_base::system::Description;
 use elara_checkers::When;
 use elara_transactions::Consistency;
 use elara_workloads::level::Level;
@@ -15,7 +16,7 @@ use crate::json::Json;
 use crate::keys::join_with_and;
 use crate::schema::reference;
 use crate::values::{self, text};
-use crate::{Scenario, duration_text, name_hint, parse_duration};
+use crate::{Scenario, duration_text, name_hint, one_of, parse_duration};
 
 /// The kind and its level are [read](read_kind) before all other keys, whose defaults depend on
 /// them. So their codecs take them from the context.
@@ -114,17 +115,31 @@ pub fn assumes_a_model(name: &str) -> bool {
     NAMES.contains(&name)
 }
 
+/// Whether a user's cluster names its checkers, in place of the usual ones.
+fn names_its_promises(system: &Description) -> bool {
+    system.is_built_by_user() && system.promises.is_some()
+}
+
+/// Whether a user's cluster promises this level, by the name of its checker.
+pub(super) fn is_promised(level: &Level, system: &Description) -> bool {
+    names_its_promises(system) && system.promised().contains(&level.property.name)
+}
+
 impl Scenario {
     /// The consistency levels for which the workload is run: first the stated or default one, even
-    /// if `checks` switches its checker off, and then the levels whose checkers `checks` lists.
+    /// if `checks` switches its checker off, and then the levels whose checkers `checks` lists. If
+    /// a user's cluster names its promises, their levels replace the default one.
     #[must_use]
     #[doc(hidden)]
     pub fn levels(&self) -> Vec<Level> {
         let Some(kind) = self.workload.kind else { return Vec::new() };
-        let mut levels = Vec::from_iter(self.workload.consistency.or_else(|| kind.default_level()));
+        let system = &self.system.description;
+        let default = || kind.default_level().filter(|_| !names_its_promises(system));
+
+        let mut levels = Vec::from_iter(self.workload.consistency.or_else(default));
         for level in (kind.levels)() {
             let is_new = levels.iter().all(|other| other.property != level.property);
-            if is_new && self.checks.lists(&level.property) {
+            if is_new && (self.checks.lists(&level.property) || is_promised(&level, system)) {
                 levels.push(level);
             }
         }
@@ -161,6 +176,8 @@ impl Scenario {
             return Err(Problem::at_key(json, "checks", problem).hint(hint));
         }
 
+        self.check_promised_levels(json, &kind)?;
+
         for name in self.workload.called_functions() {
             if let Some(function) = kind.function(name)
                 && let Some(problem) =
@@ -169,6 +186,40 @@ impl Scenario {
                 let hint = format!("leave it out of `workload.operations`, or {hint}");
                 return Err(Problem::at_key(json, "workload", problem).hint(hint));
             }
+        }
+        Ok(())
+    }
+
+    /// Rejects a promise of a user's cluster that no checker of this workload could judge.
+    fn check_promised_levels(&self, json: &Json, kind: &Workload) -> Decoded<()> {
+        let system = &self.system.description;
+        if !names_its_promises(system) {
+            return Ok(());
+        }
+
+        let levels = self.levels();
+        for &name in system.promised().iter().filter(|name| assumes_a_model(name)) {
+            let promises = format!("{} promises `{name}`", system.name);
+            let (problem, hint) = match levels.iter().find(|level| level.property.name == name) {
+                None => {
+                    let known: Vec<&str> =
+                        (kind.levels)().iter().map(|level| level.property.name).collect();
+                    let hint = if known.is_empty() {
+                        "leave that promise out".to_owned()
+                    } else {
+                        format!("promise {}", one_of(&known))
+                    };
+                    (format!("{promises}, which does not fit the workload {}", kind.name), hint)
+                }
+                Some(level)
+                    if level.bound.is_some() && self.workload.consistency != Some(*level) =>
+                {
+                    let hint = format!("set `workload.consistency` to `{}=500ms`, say", level.name);
+                    (format!("{promises}, which needs a bound"), hint)
+                }
+                Some(_) => continue,
+            };
+            return Err(Problem::at_key(json, "workload", problem).hint(hint));
         }
         Ok(())
     }

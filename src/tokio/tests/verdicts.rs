@@ -1,11 +1,12 @@
 //! A test fails if and only if something in it is wrong.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::future::pending;
 
 use elara::run::{RunOptions, RunVerdict, run_on};
 use elara_proptest::cases;
-use elara_tokio::{Cluster, Fault, HostContext, Value, claims, service};
+use elara_tokio::{Cluster, Fault, HostContext, NodeId, Reply, Value, claims, service, workload};
 use proptest::test_runner::{Config, TestError, TestRunner};
 use tokio::time::sleep;
 
@@ -247,4 +248,36 @@ fn a_view_also_works_in_process() {
     let cluster = service(async |host| Ok(host)).view(HostContext::index);
     let cluster = cluster.always("few", |indices| indices.iter().all(|index| *index < 2));
     expect_violation(&cluster, "few", &["`few` is false after a step of n3"]);
+}
+
+/// A set in the memory of the first node, to which the others refer their clients. It forgets the
+/// element `lost`.
+fn set_in_memory(lost: Option<i64>) -> Cluster<RefCell<BTreeSet<i64>>> {
+    service(async |_| Ok(RefCell::new(BTreeSet::<i64>::new())))
+        .assumes_no([Fault::Crash, Fault::PowerFailure])
+        .client(&workload::SET, async move |client, operation| {
+            if client.host().index() > 0 {
+                return Reply::NotLeader(Some(NodeId(0)));
+            }
+
+            let mut set = client.service().await.borrow_mut();
+            if operation.is_read() {
+                return Reply::ok(Value::list(set.iter().map(|&element| element.into())));
+            }
+            set.extend(operation.value.as_int().filter(|&element| Some(element) != lost));
+            Reply::ok(Value::Nil)
+        })
+}
+
+#[test]
+fn a_host_without_clients_need_not_answer_the_reads_of_a_set() {
+    let beside_host = |lost| set_in_memory(lost).nodes(1).host("store", async |_| Ok(()));
+    beside_host(None).expect_ok(1..=3);
+    assert!(run(&beside_host(Some(1)), 1).fails());
+}
+
+#[test]
+fn a_standby_may_refer_the_last_reads_of_a_set_to_its_leader() {
+    set_in_memory(None).nodes(2).expect_ok(1..=3);
+    assert!(run(&set_in_memory(Some(1)).nodes(2), 1).fails());
 }

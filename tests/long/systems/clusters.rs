@@ -95,9 +95,9 @@ impl Node for Auditor {
 
 const PERIOD: Duration = Duration::from_millis(50);
 
-fn peers(count: impl elara::system::NodeCount, period: Duration) -> Nodes<Peer, f64, ()> {
+fn peers(count: impl elara::system::NodeCount, period: Duration) -> Nodes<Peer, (), ()> {
     Nodes::new("peer", count, move |config| Peer::new(config, period))
-        .show(|peer| peer.received)
+        .show(|peer| Box::new(peer.received))
         .message_kind(|message| &message.kind)
 }
 
@@ -123,6 +123,33 @@ fn an_invalid_cluster_is_refused_before_any_run() {
         failure_of(|| drop(depositors().nodes(auditors("peer")))),
         failure_of(|| drop(depositors().nodes(auditors("auditor").spared().may_lose(1)))),
         failure_of(|| drop(depositors().limit("batch", 0))),
+        failure_of(|| drop(depositors().parameter("lease", Duration::ZERO))),
+        failure_of(|| {
+            drop(
+                depositors()
+                    .survives([Fault::LastingCut])
+                    .assumes_no([Fault::Partition])
+                    .scenario(),
+            );
+        }),
+        failure_of(|| {
+            drop(
+                Cluster::new("a", peers(3, PERIOD).may_stop(0)).survives([Fault::Crash]).scenario(),
+            );
+        }),
+        failure_of(|| {
+            drop(
+                depositors().clients(&workload::G_SET).promises(&["causal-consistency"]).scenario(),
+            );
+        }),
+        failure_of(|| {
+            drop(
+                depositors()
+                    .clients(&workload::REGISTER)
+                    .promises(&["bounded-staleness"])
+                    .scenario(),
+            );
+        }),
         failure_of(|| drop(depositors().limit("batch", 4).switch("batch"))),
         failure_of(|| drop(depositors().safeguard("fsync", "No fsync.").without("fsnc"))),
         failure_of(|| drop(depositors().set("recovery-heals=majority").scenario())),
@@ -185,7 +212,7 @@ fn a_sweep_reports_what_it_has_tested() {
     let options = SweepOptions { seeds: Seeds { from: 1, to: 20 }, ..SweepOptions::default() };
     let report = sweep(&cluster, &cluster.scenario(), &options).unwrap();
 
-    let lines = report.exposure.summary(&report.faults_off);
+    let lines = report.exposure.summary(&report.not_tested);
     let lines: Vec<_> = lines.iter().map(|(label, text)| format!("{label}: {text}\n")).collect();
     expect_test::expect_file!["snapshots/tested.txt"].assert_eq(&lines.concat());
 }
@@ -284,6 +311,78 @@ fn a_history_alone_shows_that_a_store_loses_writes_in_a_crash() {
 
     let message = failure_of(|| store().survives([Fault::Crash]).expect_ok(1..=50));
     assert!(message.contains("(linearizability)"), "{message}");
+}
+
+#[test]
+fn a_promise_replaces_the_level_of_the_workload() {
+    // A client that stays with its node reads its own writes.
+    let islands = || {
+        Cluster::of(3, |_| Store::default())
+            .clients(&workload::REGISTER)
+            .set("workload.routing=fixed")
+            .set(r#"fixed=["workload.routing"]"#)
+    };
+    islands().promises(&["causal-consistency"]).expect_ok(1..=16);
+
+    let message = failure_of(|| islands().expect_ok(1..=16));
+    assert!(message.contains("(linearizability)"), "{message}");
+
+    let roaming = Cluster::of(3, |_| Store::default()).clients(&workload::REGISTER);
+    let message = failure_of(|| roaming.promises(&["causal-consistency"]).expect_ok(1..=16));
+    assert!(message.contains("(causal-consistency)"), "{message}");
+}
+
+#[test]
+fn a_failure_that_needs_a_switch_is_found_with_listed_faults_and_its_record_states_it() {
+    let nodes = Nodes::new("node", 3, |config| Echo { count: config.is_on("cache").into() });
+    let cluster = Cluster::new("cached", nodes)
+        .switch("cache")
+        .always("works", |nodes| nodes.iter().all(|node| node.count == 1));
+
+    let json = r#"{ "elara": 1, "name": "pauses", "duration": "5s",
+        "nemesis": [{ "pause": "any", "every": "1s", "for": "200ms" }] }"#;
+    let scenario = elara::scenario::parse(&cluster, json).unwrap();
+    let message = failure_of(|| elara::testing::expect_ok_on(&cluster, &scenario, 1..=16));
+
+    let record = std::fs::read_to_string(saved_file(&message)).unwrap();
+    assert!(record.contains(r#""cache": "off""#), "{record}");
+    assert!(replay_on(&cluster, saved_file(&message)).fails());
+}
+
+#[test]
+fn each_workload_has_a_name_in_rust() {
+    use workload::*;
+
+    let named = [
+        &BANK,
+        &BROADCAST,
+        &CAS_REGISTER,
+        &COMMANDS,
+        &COUNTER,
+        &ECHO,
+        &FENCED_LOCK,
+        &G_COUNTER,
+        &G_SET,
+        &JOB_QUEUE,
+        &KAFKA,
+        &KEY_VALUE,
+        &LIST_APPEND,
+        &LOCK,
+        &MULTI_REGISTER,
+        &MUTEX,
+        &PN_COUNTER,
+        &QUEUE,
+        &REGISTER,
+        &RW_REGISTER,
+        &SET,
+        &KV,
+        &UNIQUE_IDS,
+        &WATCH,
+    ];
+    let names = |workloads: &[&Workload]| -> BTreeSet<_> {
+        workloads.iter().map(|kind| kind.name).collect()
+    };
+    assert_eq!(names(&named), names(elara_workloads::WORKLOADS));
 }
 
 #[test]

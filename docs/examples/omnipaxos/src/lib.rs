@@ -283,7 +283,7 @@ pub fn cluster() -> Cluster<Replica> {
             |random, _| if random.one_in(4) { Admin::TakeOver } else { Admin::Snapshot },
             Replica::administer,
         )
-        .show(Replica::shown)
+        .show(|replica| Box::new(replica.shown()))
         .message_kind(|message| match message {
             Wire::SequencePaxos(message) => &message.msg,
             Wire::BLE(message) => &message.msg,

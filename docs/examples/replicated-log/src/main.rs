@@ -176,7 +176,7 @@ impl Node for Replica {
 fn logs() -> Cluster<Replica> {
     let replica =
         |config: &NodeConfig| Replica { syncs: config.is_on("synced-log"), ..Replica::default() };
-    let nodes = Nodes::new("node", 3, replica).show(|node| (node.log.len(), node.commit));
+    let nodes = Nodes::new("node", 3, replica).show(|node| Box::new((node.log.len(), node.commit)));
 
     // Not `log-matching`: if the leader loses an unsent entry, it writes another one at the same
     // index, in the same generation. Raft forbids that, because a follower may become leader.

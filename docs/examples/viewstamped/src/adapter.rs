@@ -10,7 +10,7 @@ pub fn viewstamped() -> Cluster<Server> {
         .role(|Server { replica, .. }| {
             (replica.view, if replica.leads { Role::Leader } else { Role::Follower })
         })
-        .show(|server| server.replica.clone());
+        .show(|server| Box::new(&server.replica));
 
     Cluster::new("viewstamped", replicas)
         .clients(&workload::REGISTER)

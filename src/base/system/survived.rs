@@ -1,0 +1,134 @@
+//! The faults that a user's cluster can state to survive.
+
+use crate::primitives::fault_kind::FaultKind;
+use crate::system::{Description, HostProfile, NodeKind, SwarmKind};
+
+/// A kind of fault that a cluster may have to survive.
+///
+/// Rust nodes get [`Partition`](Self::Partition), [`Link`](Self::Link) and [`Pause`](Self::Pause)
+/// by default, which is the asynchronous model. Async services also get [`Crash`](Self::Crash),
+/// [`PowerFailure`](Self::PowerFailure) and [`SlowDisk`](Self::SlowDisk).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Fault {
+    /// The network is partitioned for a while, in any shape. TCP connections are also reset.
+    Partition,
+    /// One-way and partial cuts around the nodes that the cluster needs last for ever. Raft needs
+    /// pre-vote and check-quorum for that. It takes effect only together with `may_lose`.
+    LastingCut,
+    /// Links lose, duplicate, delay and reorder messages.
+    Link,
+    /// A process is suspended, so its timers are late.
+    Pause,
+    /// A process dies and restarts. Only its disk survives.
+    Crash,
+    /// Machines lose power and restart, also all at once. Unsynced data may be lost or torn.
+    PowerFailure,
+    /// Processes are asked to stop and are restarted, also one after the other in a new version.
+    Shutdown,
+    /// Wall clocks jump, and all clocks drift.
+    ClockSkew,
+    /// Disks become up to 256 times slower.
+    SlowDisk,
+    /// Disks return errors, are full, or stall.
+    DiskError,
+    /// The disks of a minority silently change synced data.
+    DiskCorruption,
+    /// The disks of a minority are replaced by empty ones.
+    DiskLoss,
+    /// The disks of a minority are replaced by older copies.
+    DiskRollback,
+    /// An administrator changes the members, with the client operation `reconfigure`.
+    Reconfigure,
+}
+
+/// Each [`Fault`] that a swarm injects, with its kind in a schedule and its plural noun.
+pub const INJECTED: [(Fault, FaultKind, &str); 13] = [
+    (Fault::Partition, FaultKind::Partition, "partitions"),
+    (Fault::Link, FaultKind::Link, "bad links"),
+    (Fault::Pause, FaultKind::Pause, "pauses"),
+    (Fault::Crash, FaultKind::Crash, "crashes"),
+    (Fault::PowerFailure, FaultKind::PowerFailure, "power failures"),
+    (Fault::Shutdown, FaultKind::Stop, "shutdowns"),
+    (Fault::ClockSkew, FaultKind::Clock, "clock skew"),
+    (Fault::SlowDisk, FaultKind::Disk, "slow disks"),
+    (Fault::DiskError, FaultKind::Disk, "disk errors"),
+    (Fault::DiskCorruption, FaultKind::Damage, "corrupted disks"),
+    (Fault::DiskLoss, FaultKind::Wipe, "lost disks"),
+    (Fault::DiskRollback, FaultKind::Restore, "rollbacks of disks"),
+    (Fault::Reconfigure, FaultKind::Reconfigure, "changes of the members"),
+];
+
+/// The kinds of random faults that a fault stands for on this host.
+#[must_use]
+pub fn swarm_kinds(fault: Fault, host: HostProfile) -> Vec<SwarmKind> {
+    use SwarmKind as Kind;
+
+    match fault {
+        Fault::Partition if host.has_tcp => [Kind::PARTITIONS, &[Kind::ResetConnections]].concat(),
+        Fault::Partition => Kind::PARTITIONS.to_vec(),
+        Fault::LastingCut => Vec::new(),
+        Fault::Link => vec![Kind::Link, Kind::SlowLink],
+        Fault::Pause if host.has_tcp => vec![Kind::Pause, Kind::Freeze],
+        Fault::Pause => vec![Kind::Pause],
+        Fault::Crash => vec![Kind::Crash],
+        Fault::PowerFailure => Kind::POWER_FAILURES.to_vec(),
+        Fault::Shutdown => vec![Kind::Stop, Kind::Upgrade],
+        Fault::ClockSkew => vec![Kind::ClockStep, Kind::ClockDrift],
+        Fault::SlowDisk => vec![Kind::Slower],
+        Fault::DiskError => Kind::DISK_ERRORS.to_vec(),
+        Fault::DiskCorruption => {
+            vec![Kind::BitRot, Kind::MisdirectedWrite, Kind::LatentSectors, Kind::Damage]
+        }
+        Fault::DiskLoss => vec![Kind::Wipe],
+        Fault::DiskRollback => vec![Kind::Restore],
+        Fault::Reconfigure => vec![Kind::Reconfigure],
+    }
+}
+
+impl Description {
+    /// Whether a user's cluster states that it survives this fault.
+    #[must_use]
+    pub fn survives_fault(&self, fault: Fault) -> bool {
+        if fault == Fault::LastingCut {
+            return self.survives_lasting_cuts;
+        }
+        swarm_kinds(fault, self.host).iter().all(|kind| self.survives.contains(kind))
+    }
+
+    /// Checks that the statements of a user's cluster about its faults fit together.
+    ///
+    /// # Errors
+    /// The contradiction, and its fix.
+    pub fn check_faults(&self) -> Result<(), (String, String)> {
+        if self.survives_lasting_cuts && !self.survives_fault(Fault::Partition) {
+            let problem = "it survives lasting cuts, but assumes that there are no partitions";
+            let fix = "leave `Fault::Partition` out of `assumes_no`, or `Fault::LastingCut` out of \
+                `survives`";
+            return Err((problem.to_owned(), fix.to_owned()));
+        }
+
+        let may_stop = |kind: &NodeKind| !kind.is_spared && kind.may_stop.of(kind.count_max) > 0;
+        let has_other_victims = self.other_hosts.iter().any(|host| !host.is_script);
+        if self.kinds.iter().any(may_stop) || has_other_victims {
+            return Ok(());
+        }
+
+        let stops_nodes = [
+            Fault::Crash,
+            Fault::PowerFailure,
+            Fault::Shutdown,
+            Fault::DiskLoss,
+            Fault::DiskRollback,
+        ];
+        let survived = stops_nodes.into_iter().filter(|fault| self.survives_fault(*fault));
+        let names: Vec<String> = survived.map(|fault| format!("Fault::{fault:?}")).collect();
+        if names.is_empty() {
+            return Ok(());
+        }
+
+        let names = names.join(", ");
+        let problem = format!("it survives {names}, but none of its nodes may stop");
+        Err((problem, format!("raise `may_stop`, or add `.assumes_no([{names}])`")))
+    }
+}

@@ -1,0 +1,222 @@
+//! The statements of a user's cluster that have no effect in a scenario, and the common ones that
+//! it lacks. A test and a sweep print them as "Not tested".
+
+use elara_base::system::survived::{Fault, INJECTED, swarm_kinds};
+use elara_base::system::{DefaultClients, SessionSupport, SwarmKind};
+use elara_base::trace::FaultKind;
+use elara_base::words::join_list;
+use elara_scenario::expectations::Checks;
+use elara_scenario::{Scenario, path_covers};
+use elara_simulation::world::nemesis::{HealScope, Nemesis, SwarmEntry};
+
+use crate::experiment::{allowed_faults, settings, size};
+
+/// The faults that most clusters should survive.
+const COMMON: [Fault; 7] = [
+    Fault::Partition,
+    Fault::Link,
+    Fault::Pause,
+    Fault::Crash,
+    Fault::PowerFailure,
+    Fault::ClockSkew,
+    Fault::DiskError,
+];
+
+/// A sentence for each part of a user's cluster that no run of this scenario tests. Each has the
+/// reason or the remedy.
+#[must_use]
+pub fn not_tested(scenario: &Scenario) -> Vec<String> {
+    if !scenario.system.description.is_built_by_user() {
+        return Vec::new();
+    }
+
+    let mut sentences = match &scenario.nemesis {
+        Nemesis::Swarm(entries) => left_out_by_swarm(scenario, entries),
+        Nemesis::Generators(_) => Vec::from_iter(drawn_only_by_swarms(scenario)),
+    };
+    sentences.extend(settings_of_steps(scenario));
+    sentences.extend(missing_clients(scenario));
+    sentences.extend(missing_changes(scenario));
+    sentences
+}
+
+/// The sentences about a scenario with a swarm of these `entries`.
+fn left_out_by_swarm(scenario: &Scenario, entries: &[SwarmEntry]) -> Vec<String> {
+    let system = &scenario.system.description;
+    let mut sentences = Vec::new();
+
+    if entries.is_empty() {
+        sentences.extend(not_survived(scenario));
+    } else if let Ok(allowed) = allowed_faults(scenario, entries) {
+        let mut left_out = Vec::new();
+        for (fault, _, noun) in INJECTED {
+            let is_drawn = swarm_kinds(fault, system.host).iter().any(|kind| allowed.has(*kind));
+            if system.survives_fault(fault) && !is_drawn {
+                left_out.push(noun.to_owned());
+            }
+        }
+        if !system.fault_points.is_empty() && !allowed.has(SwarmKind::Point) {
+            left_out.push("fault points".to_owned());
+        }
+        if !left_out.is_empty() {
+            sentences.push(format!("{}: the swarm has other faults", join_list(left_out)));
+        }
+    }
+
+    let heals_all = match scenario.heal_scope {
+        Some(scope) => scope == HealScope::All,
+        None => scenario.checks == Checks::Safety,
+    };
+    if heals_all && can_lose_nodes(scenario) {
+        sentences.push("nodes that are lost for good: the recovery phase heals all".to_owned());
+    }
+
+    let fixed_key = size::key_that_needs_full_size(scenario)
+        .or(scenario.is_fixed("cluster.nodes").then_some("fixed"))
+        .or(size::has_named_nodes(scenario).then_some("cluster.regions"));
+    if let Some((sizes, key)) = smaller_clusters(scenario).zip(fixed_key) {
+        sentences.push(format!("{sizes}: the scenario's `{key}` needs all nodes"));
+    }
+    sentences
+}
+
+/// The sentences about common faults that the cluster does not claim to survive, each with the call
+/// that adds them.
+fn not_survived(scenario: &Scenario) -> Vec<String> {
+    let system = &scenario.system.description;
+    let mut nouns = Vec::new();
+    let mut variants = Vec::new();
+    for (fault, _, noun) in INJECTED {
+        if COMMON.contains(&fault) && !system.survives_fault(fault) {
+            nouns.push(noun.to_owned());
+            variants.push(format!("Fault::{fault:?}"));
+        }
+    }
+
+    let mut sentences = Vec::new();
+    if !nouns.is_empty() {
+        sentences.push(format!("{}: add `.survives([{}])`", join_list(nouns), variants.join(", ")));
+    }
+
+    // Cuts last only around nodes that are lost.
+    let cuts = if system.survives_lasting_cuts { ", and lasting cuts" } else { "" };
+    let nodes = scenario.cluster.members().len();
+    if system.tolerates_losses() && !can_lose_nodes(scenario) {
+        sentences.push(format!("nodes that are lost for good{cuts}: {nodes} cannot spare any"));
+    } else if !system.tolerates_losses() && (nodes > 1 || system.survives_lasting_cuts) {
+        sentences.push(format!("nodes that are lost for good{cuts}: add `.may_lose(..)`"));
+    }
+    sentences
+}
+
+/// The sentence about the statements that only a swarm acts on, for a scenario without one.
+fn drawn_only_by_swarms(scenario: &Scenario) -> Option<String> {
+    let system = &scenario.system.description;
+    let mut stated: Vec<FaultKind> =
+        scenario.faults.iter().map(|scheduled| scheduled.fault.kind()).collect();
+    if let Nemesis::Generators(generators) = &scenario.nemesis {
+        stated.extend(generators.iter().map(|generator| generator.fault.kind()));
+    }
+
+    let mut parts = Vec::new();
+    for (fault, kind, noun) in INJECTED {
+        if system.survives_fault(fault) && !stated.contains(&kind) {
+            parts.push(noun.to_owned());
+        }
+    }
+    if !system.fault_points.is_empty() && !stated.contains(&FaultKind::FaultPoint) {
+        parts.push("fault points".to_owned());
+    }
+    if system.has_actions() && !stated.contains(&FaultKind::Action) {
+        parts.push("actions".to_owned());
+    }
+    // A script or a step may cause any of these, but no seed chooses them.
+    if let Some(first) = parts.first_mut() {
+        first.insert_str(0, "random ");
+    }
+
+    if system.survives_lasting_cuts && scenario.heal_scope != Some(HealScope::Core) {
+        parts.push("lasting cuts".to_owned());
+    }
+    if system.tolerates_losses() && scenario.heal_scope.unwrap_or_default() == HealScope::All {
+        parts.push("nodes that are lost for good".to_owned());
+    }
+    parts.extend(smaller_clusters(scenario));
+
+    (!parts.is_empty()).then(|| format!("{}: only a swarm draws these", join_list(parts)))
+}
+
+/// Whether the cluster of the scenario is large enough to lose a node.
+fn can_lose_nodes(scenario: &Scenario) -> bool {
+    let mut kinds = scenario.system.description.kinds.iter().zip(scenario.cluster.kind_sizes());
+    kinds.any(|(kind, size)| kind.may_lose.of(size) > 0)
+}
+
+/// Words for the smaller clusters that the builder allows, if there are any.
+fn smaller_clusters(scenario: &Scenario) -> Option<String> {
+    let mut kinds = scenario.system.description.kinds.iter().zip(scenario.cluster.kind_sizes());
+    let can_be_smaller = kinds.any(|(kind, size)| kind.count_min < kind.count_max.min(size));
+    can_be_smaller.then(|| format!("fewer than {} nodes", scenario.cluster.members().len()))
+}
+
+/// The sentence about the settings that keep their defaults, because the scenario lists its steps.
+fn settings_of_steps(scenario: &Scenario) -> Option<String> {
+    scenario.steps.as_ref()?;
+    let names: Vec<String> =
+        settings::unstated(scenario).iter().map(|option| format!("`{}`", option.name)).collect();
+    (!names.is_empty())
+        .then(|| format!("other values of {}: listed steps keep the defaults", join_list(names)))
+}
+
+/// The sentence about the statements on clients, if the scenario has none or other ones.
+fn missing_clients(scenario: &Scenario) -> Option<String> {
+    let system = &scenario.system.description;
+    let workload = &scenario.workload;
+    if workload.clients.is_empty() {
+        let expects_clients = system.default_clients != DefaultClients::None
+            || system.sessions == SessionSupport::Required
+            || system.kinds.iter().any(|kind| kind.serves_clients);
+        return expects_clients.then(|| "clients: the scenario has none".to_owned());
+    }
+
+    let missing = match system.default_clients {
+        DefaultClients::None => return None,
+        DefaultClients::Workload(name) if workload.kind.is_some_and(|kind| kind.name == name) => {
+            return None;
+        }
+        DefaultClients::Workload(name) => vec![format!("the workload {name}")],
+        DefaultClients::Functions(functions) => {
+            let called = workload.called_functions();
+            let uncalled = functions.iter().filter(|function| !called.contains(function));
+            uncalled.map(|function| format!("`{function}`")).collect()
+        }
+    };
+    (!missing.is_empty())
+        .then(|| format!("{}: the scenario has other operations", join_list(missing)))
+}
+
+/// The sentence about the builder's changes of the default scenario that this scenario lacks. A
+/// value that is fixed was set on purpose.
+fn missing_changes(scenario: &Scenario) -> Option<String> {
+    let changes = &scenario.system.description.default_changes;
+    let path_of = |change: &str| change.split('=').next().unwrap_or_default().trim().to_owned();
+    // A changed scenario has no recorded inputs.
+    let scenario = &Scenario { inputs: None, ..scenario.clone() };
+
+    let mut missing = Vec::new();
+    for (index, change) in changes.iter().enumerate() {
+        let path = path_of(change);
+        let is_replaced = changes[index + 1..]
+            .iter()
+            .map(|later| path_of(later))
+            .any(|later| path_covers(&later, &path) || path_covers(&path, &later));
+        if is_replaced || path == "fixed" || scenario.is_fixed(&path) {
+            continue;
+        }
+        if scenario.set(change).as_ref() != Ok(scenario) {
+            missing.push(format!("`{change}`"));
+        }
+    }
+    (!missing.is_empty())
+        .then(|| format!("{}: `set` changes only the default scenario", join_list(missing)))
+}
