@@ -16,6 +16,7 @@ mod common;
 mod every_fault;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod spinning;
+mod statements;
 mod stuck_services;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod traced;
