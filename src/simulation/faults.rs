@@ -23,7 +23,6 @@ mod trigger;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -125,7 +124,7 @@ pub(super) struct Faults {
     pub silent_losses: Vec<SilentLoss>,
     pub power_losses: Vec<NodePowerLoss>,
     /// Each set of severed links that the run has had. A flapping partition shares two of them.
-    link_sets: BTreeSet<Arc<LinkSet>>,
+    link_sets: SortedSet<Arc<LinkSet>>,
 }
 
 impl Faults {

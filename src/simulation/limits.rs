@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use elara_base::node::timers::TimerKey;
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, sort_by_key};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::excerpt::TraceText;
 use elara_base::trace::{Event, Fact};
@@ -198,7 +198,7 @@ impl ActionTally {
 
     fn busiest(self) -> Vec<(RepeatedAction, u64)> {
         let mut counts: Vec<_> = self.counts.into_iter().collect();
-        counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        sort_by_key(&mut counts, |(_, count)| std::cmp::Reverse(*count));
         counts.truncate(BUSIEST_MAX);
         counts
     }

@@ -6,7 +6,7 @@ use std::ops::Index;
 use elara_base::node::host::{Host, MessageKey};
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, sort_by_key};
 use elara_base::trace::Endpoint;
 use slab::Slab;
 
@@ -123,7 +123,7 @@ impl Packets {
     /// Takes the keys of the packets that a link holds, in the order in which they were sent.
     pub fn release(&mut self, from: Endpoint, to: Endpoint) -> Vec<usize> {
         let mut held = self.held.remove(&(from, to)).unwrap_or_default();
-        held.sort_by_key(|&key| self[key].number);
+        sort_by_key(&mut held, |&key| self[key].number);
         held
     }
 

@@ -9,7 +9,6 @@
 //! Everything that no [`Loss`] names survives. So a list of losses can be shrunk item by item, down
 //! to the loss that matters.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
@@ -17,6 +16,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 pub use crate::primitives::file_system::FileSystem;
+use crate::primitives::sorted::{SortedMap, SortedSet};
 
 /// The number of bytes that a device writes atomically.
 pub const SECTOR: u64 = 512;
@@ -310,9 +310,9 @@ impl Unsynced {
         let mut losses: Vec<Loss> = lost.iter().map(|change| change.loss()).collect();
 
         // Add the listed losses of data, if they overlap unsynced sectors of their file.
-        let files: BTreeMap<_, _> =
+        let files: SortedMap<_, _> =
             self.files.iter().map(|file| ((&file.path, file.back), file)).collect();
-        let mut listed_tails = BTreeMap::new();
+        let mut listed_tails = SortedMap::new();
         for loss in listed {
             if let Some(file) = files.get(&(&loss.path, loss.back))
                 && file.loses(&loss.part)
@@ -336,13 +336,13 @@ impl Unsynced {
     fn add_ext4_tails(
         &self,
         lost: &[&PendingChange],
-        listed_tails: &BTreeMap<u64, u64>,
+        listed_tails: &SortedMap<u64, u64>,
         losses: &mut Vec<Loss>,
     ) {
         let Some(first_lost) = lost.first() else { return };
 
         // If a truncation is lost, so are the data that were written beyond the new length.
-        let mut truncations = BTreeMap::new();
+        let mut truncations = SortedMap::new();
         for change in lost {
             if let Some((old, new)) = change.lengths
                 && new < old
@@ -371,7 +371,7 @@ impl Unsynced {
     /// journal is ordered.
     #[must_use]
     pub fn lost_changes(&self, listed: &[Loss]) -> Vec<&PendingChange> {
-        let listed: BTreeSet<_> = listed
+        let listed: SortedSet<_> = listed
             .iter()
             .filter_map(|loss| match loss.part {
                 LostPart::Change(kind) => Some((kind, loss.back, &loss.path)),
@@ -400,8 +400,9 @@ impl Unsynced {
 }
 
 /// Records an offset for an inode, unless the inode has a lower one.
-fn keep_lowest(offsets: &mut BTreeMap<u64, u64>, inode: u64, offset: u64) {
-    offsets.entry(inode).and_modify(|least| *least = offset.min(*least)).or_insert(offset);
+fn keep_lowest(offsets: &mut SortedMap<u64, u64>, inode: u64, offset: u64) {
+    let lowest = offsets.entry(inode).or_insert(offset);
+    *lowest = offset.min(*lowest);
 }
 
 impl PendingChange {

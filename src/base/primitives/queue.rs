@@ -23,6 +23,7 @@
 //! insertion, and redistributed from front to back into empty buckets. So the order is (time,
 //! sequence number), without storing the number.
 
+use crate::primitives::sorted::sort_by_key;
 use crate::primitives::time::Instant;
 
 /// One bucket for each bit of a time, and bucket 0.
@@ -131,7 +132,7 @@ impl<T: Copy> EventQueue<T> {
         let mut chosen = Vec::new();
         self.take_if(&mut chosen, |at, item| last < at && is_chosen(at, item));
 
-        chosen.sort_by_key(|&(at, _)| at);
+        sort_by_key(&mut chosen, |&(at, _)| at);
         for (_, item) in chosen {
             self.push(last, item);
         }

@@ -1,4 +1,4 @@
-//! A sorted map and a sorted set that compile fast.
+//! A sorted map, a sorted set and a sort that compile fast.
 //!
 //! Deterministic iteration needs ordered maps, and elara instantiates well over a hundred of them.
 //! A [`BTreeMap`] takes five times as long to compile, which was a third of the whole build. This
@@ -8,6 +8,7 @@
 //! [`BTreeMap`]: std::collections::BTreeMap
 
 use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
@@ -186,11 +187,15 @@ impl<K: Ord, V> SortedMap<K, V> {
         };
 
         let entries = &self.chunks[chunk];
-        let is_before = |(other, _): &(K, V)| other.borrow() < key;
-        let index = match entries.len() {
-            0..=LINEAR_SEARCH_MAX => entries.iter().take_while(|entry| is_before(entry)).count(),
-            count => partition_point(count, |index| is_before(&entries[index])),
-        };
+        let is_before = |index: usize| entries[index].0.borrow() < key;
+        let mut index = 0;
+        if entries.len() > LINEAR_SEARCH_MAX {
+            index = partition_point(entries.len(), is_before);
+        } else {
+            while index < entries.len() && is_before(index) {
+                index += 1;
+            }
+        }
 
         match entries.get(index) {
             Some((found, _)) if found.borrow() == key => Ok((chunk, index)),
@@ -334,6 +339,32 @@ impl<K: Ord, V> SortedMap<K, V> {
         self.chunks.retain(|chunk| !chunk.is_empty());
         Self { chunks }
     }
+}
+
+/// A stable sort, as [`slice::sort_by_key`]. That one is compiled again for each closure, which was
+/// a twentieth of the time that a user's first test takes. This one compares through a pointer, so
+/// a loop that is hot should use the other.
+pub fn sort_by_key<T, K: Ord>(items: &mut [T], mut key: impl FnMut(&T) -> K) {
+    let swaps = swaps_that_sort(items.len(), &mut |a, b| key(&items[a]).cmp(&key(&items[b])));
+    for (index, other) in swaps.into_iter().enumerate() {
+        items.swap(index, other);
+    }
+}
+
+/// For each index in turn, the index with which it must be swapped.
+fn swaps_that_sort(count: usize, compare: &mut dyn FnMut(usize, usize) -> Ordering) -> Vec<usize> {
+    let mut sources: Vec<usize> = (0..count).collect();
+    sources.sort_by(|&a, &b| compare(a, b));
+
+    for index in 0..count {
+        // An earlier swap may have moved the item away from its source.
+        let mut source = sources[index];
+        while source < index {
+            source = sources[source];
+        }
+        sources[index] = source;
+    }
+    sources
 }
 
 /// The number of indices below `count` for which `predicate` is true. They must come before all
@@ -787,6 +818,14 @@ mod tests {
     const KEYS: std::ops::Range<u16> = 0..600;
 
     proptest! {
+        #[test]
+        fn sorts_like_the_stable_sort_of_slices(mut items: Vec<(bool, u8)>) {
+            let mut model = items.clone();
+            model.sort_by_key(|(_, key)| key % 8);
+            sort_by_key(&mut items, |(_, key)| key % 8);
+            prop_assert_eq!(items, model);
+        }
+
         #[test]
         fn behaves_like_a_btree_map(
             steps in prop::collection::vec((0..10u8, KEYS, KEYS), 0..2_000),

@@ -5,7 +5,7 @@ use crate::claim::agreement::Agreement;
 use crate::claim::{Claim, Role};
 use crate::history::{HistoryEvent, Phase, Value};
 use crate::primitives::ids::{GroupId, NodeId, RequestId};
-use crate::primitives::sorted::SortedMap;
+use crate::primitives::sorted::{SortedMap, sort_by_key};
 use crate::trace::{Event, Fact, Interest};
 
 /// An operation of a client, with its events.
@@ -96,10 +96,10 @@ impl<'a> TraceIndex<'a> {
             }
         }
 
-        index.operation_of.sort_by_key(|(request, _)| *request);
-        index.arrivals.sort_by_key(|(request, _)| *request);
-        index.applications.sort_by_key(|(request, _)| *request);
-        index.entries.sort_by_key(|(digest, _)| *digest);
+        sort_by_key(&mut index.operation_of, |(request, _)| *request);
+        sort_by_key(&mut index.arrivals, |(request, _)| *request);
+        sort_by_key(&mut index.applications, |(request, _)| *request);
+        sort_by_key(&mut index.entries, |(digest, _)| *digest);
         index
     }
 

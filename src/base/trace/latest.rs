@@ -6,7 +6,7 @@ use std::mem::discriminant;
 use crate::claim::Claim;
 use crate::node::note::NoteKind;
 use crate::primitives::ids::{GroupId, NodeId};
-use crate::primitives::sorted::SortedMap;
+use crate::primitives::sorted::{SortedMap, sort_by_key};
 use crate::trace::{Event, Fact};
 
 /// Sums up the state of the nodes after these events, for a reader who skips them. It returns each
@@ -41,7 +41,7 @@ pub fn latest_claims(events: &[Event]) -> Vec<&Event> {
     }
 
     let mut all: Vec<&Event> = claims.into_values().flatten().chain(notes.into_values()).collect();
-    all.sort_by_key(|event| event.number);
+    sort_by_key(&mut all, |event| event.number);
     all
 }
 

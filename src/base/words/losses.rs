@@ -13,7 +13,7 @@ use crate::node::layout::{OUTSIDE, unescape};
 use crate::node::unsynced::{
     ChangeKind, Loss, LostPart, PendingChange, PendingFile, SECTOR, Unsynced,
 };
-use crate::primitives::sorted::SortedSet;
+use crate::primitives::sorted::{SortedSet, sort_by_key};
 use crate::trace::Fact;
 use crate::words::{count_of, with_thousands_separators};
 
@@ -130,7 +130,7 @@ impl EffectiveLosses<'_> {
         text: fn(Clause) -> String,
     ) -> Vec<String> {
         let mut losses: Vec<&Loss> = self.losses.iter().filter(|loss| is_wanted(loss)).collect();
-        losses.sort_by_key(|loss| harm_rank(loss));
+        sort_by_key(&mut losses, |loss| harm_rank(loss));
 
         // A sentence names only the first few, so one frequent kind must not hide the other kinds.
         let kinds = losses.chunk_by(|one, other| harm_rank(one) == harm_rank(other));

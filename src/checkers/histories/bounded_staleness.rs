@@ -19,6 +19,7 @@
 use std::time::Duration;
 
 use elara_base::history::{HistoryEvent, Phase, functions};
+use elara_base::primitives::sorted::sort_by_key;
 use elara_base::primitives::time::nanos;
 
 use crate::histories::linearizability::check_recording;
@@ -108,7 +109,7 @@ fn check_relaxed<S: SequentialSpecification + ?Sized>(
     let late_failures = recording.failures.late.iter_mut().map(|(call, _)| call);
     let calls = recording.calls.iter_mut().chain(late_failures).collect();
     let old_lines = backdate_invocations(calls, bound, may_be_stale);
-    recording.calls.sort_by_key(|call| call.line);
+    sort_by_key(&mut recording.calls, |call| call.line);
 
     let mut verdict = check_recording(recording, specification, options);
     if let HistoryVerdict::Violation(counterexample) = &mut verdict {

@@ -17,7 +17,7 @@ use std::ops::RangeInclusive;
 use elara_base::claim::Claim;
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::primitives::ids::{GroupId, LogIndex, NodeId, RequestId};
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, sort_by_key};
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
@@ -212,7 +212,7 @@ impl Durability {
             }
         }
 
-        lost.sort_by_key(|write| (write.acknowledged, write.request));
+        sort_by_key(&mut lost, |write| (write.acknowledged, write.request));
         lost
     }
 

@@ -20,6 +20,7 @@ use elara_base::node::effects::Effect;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Probability, Purpose, Stream};
+use elara_base::primitives::sorted::sort_by_key;
 use elara_base::trace::{Endpoint, Fact, LinkSet};
 use elara_checkers::STEADY;
 
@@ -202,7 +203,7 @@ impl Simulation {
         stream.shuffle(&mut nodes);
 
         let is_byzantine = |node: &NodeId| self.options.cluster.is_byzantine(*node);
-        nodes.sort_by_key(is_byzantine);
+        sort_by_key(&mut nodes, is_byzantine);
         nodes.truncate(nodes.partition_point(|node| !is_byzantine(node)).max(needed));
 
         if self.options.heal_scope == HealScope::Core
@@ -276,7 +277,7 @@ impl Simulation {
 fn find_connected(nodes: &[NodeId], count: usize, severed: &LinkSet) -> Option<Vec<NodeId>> {
     let is_cut = |one: NodeId, other: NodeId| severed.separates(one.into(), other.into());
     let mut candidates = nodes.to_vec();
-    candidates.sort_by_cached_key(|&node| nodes.iter().filter(|&&peer| is_cut(node, peer)).count());
+    sort_by_key(&mut candidates, |&node| nodes.iter().filter(|&&peer| is_cut(node, peer)).count());
 
     let mut chosen = Vec::new();
     for node in candidates {

@@ -1,6 +1,7 @@
 //! Healing: ends the active faults, and restarts the nodes that they stopped.
 
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::sort_by_key;
 
 use crate::Simulation;
 use crate::faults::FaultId;
@@ -46,7 +47,9 @@ impl Simulation {
     /// network healed.
     pub(super) fn healing_order(&self) -> Vec<FaultId> {
         let mut order: Vec<FaultId> = (0..self.faults.injected.len() as FaultId).collect();
-        order.sort_by_key(|&fault_id| self.scheduled_fault(fault_id).fault.traits().halts_nodes());
+        sort_by_key(&mut order, |&fault_id| {
+            self.scheduled_fault(fault_id).fault.traits().halts_nodes()
+        });
         order
     }
 

@@ -9,7 +9,7 @@
 use elara_base::claim::Role;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::random::Stream;
-use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::sorted::{SortedSet, sort_by_key};
 use elara_base::system::deployment::ServerKind;
 
 use crate::Simulation;
@@ -274,7 +274,7 @@ impl Simulation {
             return Vec::new();
         }
 
-        nodes.sort_by_cached_key(|node| !(choice.prefers)(*node));
+        sort_by_key(&mut nodes, |node| !(choice.prefers)(*node));
         nodes.truncate(count);
         nodes.sort_unstable();
         nodes

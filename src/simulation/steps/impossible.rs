@@ -1,7 +1,7 @@
 //! Explains why a listed step cannot happen, and what could happen instead.
 
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::sorted::{SortedSet, sort_by_key};
 use elara_base::words::join_list;
 
 use crate::panics::run_node_code;
@@ -78,7 +78,7 @@ impl Stepper<'_> {
     fn missing_message(&self, MessageClass { from, to, kind }: MessageClass) -> String {
         let mut in_flight: Vec<&HeldMessage> = self.messages.all.iter().rev().collect();
         in_flight.retain(|message| message.can_arrive() && !message.has_arrived);
-        in_flight.sort_by_key(|message| (message.to != to, message.from != from));
+        sort_by_key(&mut in_flight, |message| (message.to != to, message.from != from));
 
         let describe =
             |kind, from, to| format!("`{kind}` from {} to {}", self.name(from), self.name(to));

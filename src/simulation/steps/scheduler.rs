@@ -24,6 +24,7 @@ mod walk;
 use elara_base::claim::Role;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
+use elara_base::primitives::sorted::sort_by_key;
 use elara_base::system::AtMost;
 
 use crate::steps::messages::MessageId;
@@ -295,7 +296,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
 
         let mut side = self.participants.clone();
         self.random.shuffle(&mut side);
-        side.sort_by_key(|&other| other != node);
+        sort_by_key(&mut side, |&other| other != node);
         match size {
             Some(size) => side.truncate(size),
             None => side = self.first_quorum(side, quorum),

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::sorted::sort_by_key;
 use elara_base::primitives::time::Instant;
 
 use crate::world::fault::{ConcreteFault, ScheduledFault, Trigger};
@@ -200,7 +201,7 @@ pub fn draw(
         }
     }
 
-    schedule.sort_by_key(|scheduled| (scheduled.at, scheduled.stream_id));
+    sort_by_key(&mut schedule, |scheduled| (scheduled.at, scheduled.stream_id));
     Ok(schedule)
 }
 

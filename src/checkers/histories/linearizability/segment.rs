@@ -6,6 +6,7 @@
 //! state of the object, with the pending or unknown operations that have taken effect in it.
 
 use elara_base::history::{HistoryEvent, Value};
+use elara_base::primitives::sorted::sort_by_key;
 use elara_base::primitives::time::Instant;
 
 use crate::histories::ordering::{
@@ -263,7 +264,7 @@ fn last_needed_failure<S: SequentialSpecification + ?Sized>(
     let is_needed = |&index: &usize| {
         let mut calls = calls.to_vec();
         calls.extend(pending[index..].iter().map(|(call, _)| call.clone()));
-        calls.sort_by_key(|call| call.line);
+        sort_by_key(&mut calls, |call| call.line);
         let mut search = Search::starting_at(specification, starts, &calls, None);
         search.run(steps) != Some(false)
     };

@@ -3,6 +3,7 @@
 //! An *action* is an input that a node defines for itself, and an *actor* is a node that has some.
 
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::sort_by_key;
 
 use crate::panics::run_node_code;
 use crate::steps::plan::Step;
@@ -115,7 +116,7 @@ impl Scheduler<'_, '_> {
         let mut members = self.possible_members();
         self.random.shuffle(&mut members);
         if self.chance(REMOVE_UNREACHABLE) {
-            members.sort_by_key(|node| !self.side.contains(node));
+            sort_by_key(&mut members, |node| !self.side.contains(node));
         }
 
         let may_be_few = self.chance(self.strategy.few_members);

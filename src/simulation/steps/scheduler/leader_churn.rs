@@ -28,6 +28,7 @@
 //! (*Testing consensus implementations using communication closure*).
 
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::sort_by_key;
 
 use crate::steps::scheduler::Scheduler;
 use crate::steps::scheduler::time::Advance;
@@ -152,7 +153,7 @@ impl Scheduler<'_, '_> {
         voters.retain(|&node| node != candidate);
         self.random.shuffle(&mut voters);
         if self.chance(self.strategy.stale_voters) {
-            voters.sort_by_key(|node| self.views[node.index()].heard_leader);
+            sort_by_key(&mut voters, |node| self.views[node.index()].heard_leader);
         }
         voters.insert(0, candidate);
         self.first_quorum(voters, quorum)

@@ -21,11 +21,11 @@
 mod edit;
 mod loss;
 
-use std::collections::BTreeSet;
 use std::mem;
 use std::ops::Range;
 
 use elara_base::node::unsynced::BLOCK;
+use elara_base::primitives::sorted::SortedSet;
 
 use crate::world::disk::differences::{Capture, Differences, truncated_at};
 pub use crate::world::disk::file::edit::{FileEdit, Overwritten};
@@ -281,7 +281,7 @@ impl FileContent {
     /// the file, and the first write to a hole in `range`, which allocates a block.
     pub fn last_change_of_inode(&self, range: &Range<usize>) -> Option<u64> {
         let mut last = None;
-        let mut written_blocks = BTreeSet::new();
+        let mut written_blocks = SortedSet::new();
         for edit in &self.unsynced.history {
             let bytes = edit.bytes.start.max(range.start)..edit.bytes.end.min(range.end);
             let mut changes_inode = edit.is_resize();

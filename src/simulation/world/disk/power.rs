@@ -3,11 +3,10 @@
 //! A *tear* is a sector that the failure leaves half written. A *lying sync* has reported success
 //! without making anything durable.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use elara_base::node::unsynced::{
     ChangeKind, Loss, LostPart, PendingChange, PendingFile, ROOT_PATH, Unsynced,
 };
+use elara_base::primitives::sorted::{SortedMap, SortedSet, sort_by_key};
 use elara_base::primitives::time::Instant;
 
 use crate::world::disk::sectors::Sector;
@@ -116,10 +115,10 @@ impl SimulatedDisk {
                 lengths: None,
             });
         }
-        changes.sort_by_key(|change| change.call);
+        sort_by_key(&mut changes, |change| change.call);
 
         // `back` tells apart the changes with the same kind and path: the latest one has 0.
-        let mut counts = BTreeMap::new();
+        let mut counts = SortedMap::new();
         for change in changes.iter_mut().rev() {
             let count = counts.entry((change.kind, change.path.clone())).or_insert(0);
             change.back = *count;
@@ -168,8 +167,8 @@ impl SimulatedDisk {
 
         // `back` tells apart the files that have had the same path: the one that still has it keeps
         // 0, and the one that lost it last gets 1.
-        files.sort_by_key(|&(_, unnamed_by, _)| unnamed_by);
-        let mut counts = BTreeMap::new();
+        sort_by_key(&mut files, |&(_, unnamed_by, _)| unnamed_by);
+        let mut counts = SortedMap::new();
         for (_, unnamed_by, file) in files.iter_mut().rev() {
             if unnamed_by.is_some() {
                 let count = counts.entry(file.path.clone()).or_insert(0);
@@ -178,7 +177,7 @@ impl SimulatedDisk {
             }
         }
 
-        files.sort_by_key(|&(last_write, ..)| last_write);
+        sort_by_key(&mut files, |&(last_write, ..)| last_write);
         files.into_iter().map(|(.., file)| file).collect()
     }
 
@@ -247,17 +246,17 @@ impl SimulatedDisk {
         lost_changes: &[&PendingChange],
         lost_data: &[Loss],
     ) -> PowerLoss {
-        let mut first_lost_resizes = BTreeMap::new();
+        let mut first_lost_resizes = SortedMap::new();
         for resize in lost_changes.iter().filter(|change| change.kind == ChangeKind::Resize) {
             first_lost_resizes.entry(resize.inode).or_insert(resize.call);
         }
 
-        let mut lost_parts: BTreeMap<_, Vec<&LostPart>> = BTreeMap::new();
+        let mut lost_parts: SortedMap<_, Vec<&LostPart>> = SortedMap::new();
         for loss in lost_data {
             lost_parts.entry((&loss.path, loss.back)).or_default().push(&loss.part);
         }
 
-        let files: BTreeMap<_, _> = unsynced.files.iter().map(|file| (file.inode, file)).collect();
+        let files: SortedMap<_, _> = unsynced.files.iter().map(|file| (file.inode, file)).collect();
         let mut total = PowerLoss::default();
         for (inode, content) in self.tree.files_mut() {
             let lost_resize = first_lost_resizes.get(&inode.number()).copied();
@@ -284,7 +283,7 @@ impl SimulatedDisk {
 
         // After a crash, the next call reuses the number of the interrupted call. So the number
         // alone does not identify a change.
-        let lost: BTreeSet<_> =
+        let lost: SortedSet<_> =
             lost_changes.iter().map(|change| (change.call, change.kind, change.inode)).collect();
 
         // Second, each change of a name has its own mark.

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use elara_base::primitives::ids::{ClientId, NodeId};
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, sort_by_key};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Event, Fact, LossReason};
 
@@ -89,7 +89,7 @@ pub(super) fn by_link(
     }
 
     for fates in links.values_mut() {
-        fates.sort_unstable_by_key(|&(number, _)| std::cmp::Reverse(number));
+        sort_by_key(fates, |&(number, _)| std::cmp::Reverse(number));
     }
     links
 }

@@ -7,6 +7,7 @@ use std::mem;
 use std::ops::Range;
 
 use elara_base::node::unsynced::{LostPart, PendingFile};
+use elara_base::primitives::sorted::sort_by_key;
 
 use crate::world::disk::PowerLoss;
 use crate::world::disk::differences::{PastEdit, truncated_at};
@@ -184,7 +185,7 @@ impl LostBytes {
 /// Sorts byte ranges, drops the empty ones, and joins those that touch or overlap.
 fn merged(mut runs: Vec<Range<usize>>) -> Vec<Range<usize>> {
     runs.retain(|run| !run.is_empty());
-    runs.sort_unstable_by_key(|run| run.start);
+    sort_by_key(&mut runs, |run| run.start);
     runs.dedup_by(|next, run| {
         let touches = next.start <= run.end;
         if touches {

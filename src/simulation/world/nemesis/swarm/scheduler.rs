@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
+use elara_base::primitives::sorted::sort_by_key;
 use elara_base::primitives::time::Instant;
 
 use crate::world::cluster::NodeName;
@@ -512,7 +513,7 @@ impl RoundScheduler {
             Victims::Leader | Victims::NextMinority => is_leader(node),
             _ => true,
         };
-        nodes.sort_by_key(|&node| !is_preferred(node));
+        sort_by_key(&mut nodes, |&node| !is_preferred(node));
 
         nodes.truncate(match victims {
             Victims::TriggerNode if planned.trigger.is_some() => 0,
