@@ -3,6 +3,7 @@
 //! The builder says what the system is and what it tolerates. A scenario says what an experiment
 //! does, and has a default.
 
+use std::any::{TypeId, type_name};
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::sync::Arc;
@@ -145,6 +146,7 @@ impl<N: Node> Cluster<N> {
         S: Debug + 'static,
     {
         self.definition.add_kind(nodes.kind());
+        self.definition.add_node_type((TypeId::of::<Other>(), type_name::<Other>()));
         self.code_ids.extend(nodes.code_ids());
         self.kinds.push(nodes.into_factory(&mut self.definition.state_format));
         self

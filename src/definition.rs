@@ -10,7 +10,7 @@ use elara_base::system::{
     SwarmKind,
 };
 use elara_checkers::Checker;
-use elara_checkers::invariant::{Invariant, StateFormat};
+use elara_checkers::invariant::{Invariant, NodeType, StateFormat};
 use elara_scenario::name_hint;
 use elara_workloads::{WORKLOADS, Workload};
 
@@ -74,6 +74,7 @@ type CheckerFactory = dyn Fn() -> Box<dyn Checker> + Send + Sync;
 pub struct Definition {
     description: Arc<Description>,
     invariants: Vec<Invariant>,
+    node_types: Vec<NodeType>,
     checkers: Vec<Box<CheckerFactory>>,
     pub state_format: StateFormat,
     /// If set, the definition is *sealed*: further changes would be ignored, so `edit` panics with
@@ -89,6 +90,7 @@ impl Definition {
         let mut definition = Self {
             description: Arc::new(description),
             invariants: Vec::new(),
+            node_types: Vec::new(),
             checkers: Vec::new(),
             state_format: StateFormat::default(),
             sealed_because: None,
@@ -248,9 +250,22 @@ impl Definition {
     }
 
     #[track_caller]
-    pub fn add_invariant(&mut self, invariant: Invariant) {
+    pub fn add_invariant(&mut self, mut invariant: Invariant) {
         self.edit();
+        invariant.node_types.clone_from(&self.node_types);
         self.invariants.push(invariant);
+    }
+
+    /// Lets the invariants select the nodes of this type.
+    pub fn add_node_type(&mut self, node_type: NodeType) {
+        if self.node_types.contains(&node_type) {
+            return;
+        }
+
+        self.node_types.push(node_type);
+        for invariant in &mut self.invariants {
+            invariant.node_types.push(node_type);
+        }
     }
 
     #[must_use]

@@ -19,6 +19,7 @@ pub mod inodes;
 pub mod intervention;
 pub mod kernel;
 pub mod layout;
+pub mod mistake;
 pub mod note;
 pub mod script;
 pub mod state;

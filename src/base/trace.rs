@@ -185,7 +185,7 @@ pub enum Fact {
     History(Box<HistoryEvent>),
     /// A note. It is not part of the digest, because it exists only when a trace is kept.
     Note(Box<Note>),
-    /// A node sent a message to an unknown node. The message is lost.
+    /// A node sent a message to an unknown node. The run then ends with an error.
     Misaddressed {
         /// The unknown node.
         to: NodeId,

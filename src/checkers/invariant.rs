@@ -8,13 +8,14 @@
 //! An invariant changes no event: a run has the same digest with and without invariants, unless an
 //! `eventually` needs a longer recovery phase than the run would have had.
 
-use std::any::Any;
+use std::any::{Any, TypeId, type_name};
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use elara_base::node::hosted::panic_text;
+use elara_base::node::mistake::Mistake;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
@@ -91,8 +92,13 @@ pub struct NodeStates<'a, N> {
     nodes: &'a [NodeMemory<'a>],
     /// The node that has just handled an input, if the check is due to one.
     handled_by: Option<NodeId>,
+    /// The types of the cluster's kinds.
+    types: &'a [NodeType],
     node_type: PhantomData<&'a N>,
 }
+
+/// The Rust type of a kind of node, and its name.
+pub type NodeType = (TypeId, &'static str);
 
 impl<'a, N: 'static> NodeStates<'a, N> {
     /// Each node.
@@ -114,10 +120,16 @@ impl<'a, N: 'static> NodeStates<'a, N> {
         changed.filter_map(|(_, node)| node.downcast_ref())
     }
 
-    /// The nodes of another type, in a cluster with several kinds of nodes.
+    /// The nodes of another type, in a cluster with several kinds of nodes. If no kind has that
+    /// type, the test ends with an error.
     #[must_use]
-    pub const fn of<Other: 'static>(&self) -> NodeStates<'a, Other> {
-        NodeStates { nodes: self.nodes, handled_by: self.handled_by, node_type: PhantomData }
+    pub fn of<Other: 'static>(&self) -> NodeStates<'a, Other> {
+        let Self { nodes, handled_by, types, .. } = *self;
+        let wanted = TypeId::of::<Other>();
+        if wanted != TypeId::of::<N>() && types.iter().all(|(known, _)| *known != wanted) {
+            reject_type(type_name::<Other>(), type_name::<N>(), types);
+        }
+        NodeStates { nodes, handled_by, types, node_type: PhantomData }
     }
 
     /// Each ordered pair of two different nodes: both `(a, b)` and `(b, a)`.
@@ -136,8 +148,22 @@ impl<'a, N: 'static> NodeStates<'a, N> {
     }
 }
 
-/// The result of an invariant's closure: a `bool`, a `Result` whose error describes the problem,
-/// or `()` if the closure uses `assert!`.
+/// Ends the run, because an invariant would see no node, and so be true whatever happens.
+#[cold]
+fn reject_type(wanted: &str, own: &str, types: &[NodeType]) -> ! {
+    let mut names: Vec<String> = types.iter().map(|(_, name)| format!("`{name}`")).collect();
+    if names.is_empty() {
+        names.push(format!("`{own}`"));
+    }
+    let names = names.join(" or ");
+    Mistake::raise(format!("it selects `{wanted}`, but no node has that type; select {names}"))
+}
+
+/// The result of an invariant's closure: a `bool`, or a `Result` whose error describes the problem.
+#[diagnostic::on_unimplemented(
+    message = "an invariant must return `bool` or `Result<(), String>`, not `{Self}`",
+    note = "remove the semicolon after its last expression, or end it with `true` after its `assert!`s"
+)]
 pub trait InvariantResult {
     /// The problem if the invariant is false. The text may be empty.
     fn problem(self) -> Option<String>;
@@ -155,19 +181,15 @@ impl InvariantResult for Result<(), String> {
     }
 }
 
-impl InvariantResult for () {
-    fn problem(self) -> Option<String> {
-        None
-    }
-}
-
 /// Returns the problem if the invariant is false.
-type Condition = Box<dyn FnMut(&[NodeMemory<'_>], Option<NodeId>) -> Option<String>>;
+type Condition = Box<dyn FnMut(NodeStates<'_, ()>) -> Option<String>>;
 
 /// A named closure over the memory of all nodes.
 pub struct Invariant {
     /// Its name, and when it must hold.
     pub property: Property,
+    /// The types of the cluster's kinds, which it may select.
+    pub node_types: Vec<NodeType>,
     /// Each run gets its own copy of the closure, which may remember earlier states.
     new_condition: Box<dyn Fn() -> Condition + Send + Sync>,
 }
@@ -181,8 +203,8 @@ impl Invariant {
     ) -> Self {
         let new_condition = move || -> Condition {
             let mut holds = holds.clone();
-            Box::new(move |nodes, handled_by| {
-                let nodes = NodeStates { nodes, handled_by, node_type: PhantomData };
+            Box::new(move |NodeStates { nodes, handled_by, types, .. }: NodeStates<'_, ()>| {
+                let nodes = NodeStates { nodes, handled_by, types, node_type: PhantomData };
                 // Without any node of this type, a closure that uses `all` would be trivially true.
                 if when == When::Sometimes && nodes.iter().next().is_none() {
                     return Some(String::new());
@@ -190,7 +212,8 @@ impl Invariant {
                 holds(&nodes).problem()
             })
         };
-        Self { property: Property::new(name, when), new_condition: Box::new(new_condition) }
+        let property = Property::new(name, when);
+        Self { property, node_types: Vec::new(), new_condition: Box::new(new_condition) }
     }
 
     /// The checker for one run.
@@ -199,6 +222,7 @@ impl Invariant {
             name: self.property.name,
             when: self.property.when,
             condition: (self.new_condition)(),
+            types: self.node_types.clone(),
             has_held: false,
             problem: None,
             current: None,
@@ -236,6 +260,7 @@ pub(super) struct InvariantChecker {
     name: &'static str,
     when: When,
     condition: Condition,
+    types: Vec<NodeType>,
     has_held: bool,
     /// The latest problem; `None` if it has never been false.
     problem: Option<String>,
@@ -247,20 +272,27 @@ pub(super) struct InvariantChecker {
     dump: Option<Box<StateDump>>,
 }
 
+/// Calls the closure of the invariant `name`. A panic, such as a failed `assert!`, means that it is
+/// false; the panic's message becomes the problem.
+fn problem_of(name: &str, condition: &mut Condition, nodes: NodeStates<'_, ()>) -> Option<String> {
+    catch_unwind(AssertUnwindSafe(|| condition(nodes))).unwrap_or_else(|panic| {
+        if let Some(Mistake(text)) = panic.downcast_ref() {
+            Mistake::raise(format!("the invariant `{name}` makes no sense: {text}"));
+        }
+        Some(panic_text(&*panic).lines().map(str::trim).collect::<Vec<_>>().join("; "))
+    })
+}
+
 impl InvariantChecker {
-    /// Calls the invariant's closure, and records whether it holds and since when. A panic, such as
-    /// a failed `assert!`, means that it is false; the panic's message becomes the problem.
+    /// Calls the invariant's closure, and records whether it holds and since when.
     fn evaluate(&mut self, at: Instant, nodes: &[NodeMemory<'_>], handled_by: Option<NodeId>) {
         // Almost any statement about all of no nodes is true.
         if nodes.is_empty() {
             return;
         }
 
-        let result = catch_unwind(AssertUnwindSafe(|| (self.condition)(nodes, handled_by)));
-        let problem = result.unwrap_or_else(|panic| {
-            Some(panic_text(&*panic).lines().map(str::trim).collect::<Vec<_>>().join("; "))
-        });
-
+        let nodes = NodeStates { nodes, handled_by, types: &self.types, node_type: PhantomData };
+        let problem = problem_of(self.name, &mut self.condition, nodes);
         let holds = problem.is_none();
         self.has_relapsed |= self.has_held && !holds;
         self.has_held |= holds;

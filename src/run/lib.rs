@@ -191,14 +191,18 @@ pub fn run_valid(
     options: &RunOptions,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<RunReport, RunError> {
-    let (mut report, host) =
+    let ((mut report, mistake), host) =
         with_simulation(system, scenario, options, stop, |simulation, context| {
-            let outcome = simulation.run_with_progress(&mut |now| {
+            let mut outcome = simulation.run_with_progress(&mut |now| {
                 options.progress.reached(now);
                 continue_unless(stop())
             });
-            overview::report(context, outcome)
+            let mistake = outcome.mistake.take();
+            (overview::report(context, outcome), mistake)
         })?;
+    if let Some(mistake) = mistake {
+        return Err(RunError::new(report.overview.with_names(&mistake)));
+    }
 
     // A listed step that could not be taken is a mistake in the scenario.
     if let Some(problem) = &report.overview.played.first_skipped

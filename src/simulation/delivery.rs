@@ -7,6 +7,7 @@
 use std::fmt::{self, Write};
 
 use elara_base::node::host::{Host, Input, MessageHandle};
+use elara_base::node::mistake::Mistake;
 use elara_base::node::tap::Tapped;
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::digest::Digest;
@@ -48,9 +49,8 @@ impl Simulation {
 
         if !receiver_exists {
             run_node_code(from, || self.host.discard(message));
-            self.observer.misaddressed += 1;
             self.record(cause, Some(from), Fact::Misaddressed { to, kind, digest });
-            return;
+            self.reject_receiver(from, to, kind);
         }
 
         let envelope = Envelope { from: from.into(), to: to.into(), kind, size: size as usize };
@@ -69,6 +69,19 @@ impl Simulation {
         {
             self.check_event_triggers(from, sent_event, NodeEvent::Message("reply"));
         }
+    }
+
+    /// Ends the run, because a node has sent a message to a node that does not exist.
+    #[cold]
+    fn reject_receiver(&self, from: NodeId, to: NodeId, kind: &str) -> ! {
+        let cluster = &self.options.cluster;
+        let last = cluster.size() - cluster.twinned.len() - 1;
+        let text = format!(
+            "{from} sends `{kind}` to `NodeId({})`, but the ids of this run go from 0 to {last}; \
+             take the receivers from `ctx.peers()`, `ctx.nodes()` or `config.nodes_of(..)`",
+            to.0
+        );
+        run_node_code(from, || Mistake::raise(text))
     }
 
     /// Sends a message of a machine on behalf of a process that has ended. It is no action of the

@@ -76,8 +76,6 @@ pub(super) struct Observer {
     pub delivered: u64,
     /// Messages that reached the end of their link, but not their receiver.
     pub dropped_at_receiver: u64,
-    /// Messages to unknown nodes.
-    pub misaddressed: u64,
     /// Messages of nodes to themselves, which do not use the network.
     pub loopback: u64,
 
@@ -132,7 +130,6 @@ impl Observer {
             },
             delivered: 0,
             dropped_at_receiver: 0,
-            misaddressed: 0,
             loopback: 0,
             tally: None,
             stop_at: options.stop_at.clone(),
@@ -345,6 +342,10 @@ impl Observer {
         }
 
         let NodePanic { node, message, location, .. } = panic;
+        if panic.is_mistake {
+            self.outcome.mistake = Some(message.clone());
+        }
+
         let at_location = location.as_ref().map(|location| format!(", at {location}"));
         let message = Text::from(format!("{node} panicked: "))
             .quote(message)
@@ -384,8 +385,8 @@ impl Observer {
         outcome.end = end;
 
         outcome.network = network;
-        outcome.network.sent += self.misaddressed + self.loopback;
-        outcome.network.lost += self.dropped_at_receiver + self.misaddressed;
+        outcome.network.sent += self.loopback;
+        outcome.network.lost += self.dropped_at_receiver;
         outcome.delivered = self.delivered;
         (outcome, std::mem::take(self.checkers.meter()))
     }

@@ -41,6 +41,8 @@ pub struct Outcome {
     pub roles: Vec<BoundRole>,
     /// Why a run of real servers was given up before it had tested anything, as a clause.
     pub untested: Option<String>,
+    /// The mistake in the test that has ended the run, with its fix.
+    pub mistake: Option<String>,
     /// The checker at whose first violation the run had to end, if there is one.
     pub stop_at: Option<String>,
     /// The property whose violation has ended the run early, if one has.

@@ -13,6 +13,7 @@ use std::sync::Once;
 
 use elara_base::node::effects::Effect;
 use elara_base::node::hosted::panic_text;
+use elara_base::node::mistake::Mistake;
 use elara_base::primitives::ids::NodeId;
 
 use crate::Simulation;
@@ -31,6 +32,8 @@ thread_local! {
 pub(super) struct NodePanic {
     pub node: NodeId,
     pub message: String,
+    /// Whether it is a [`Mistake`] of the test.
+    pub is_mistake: bool,
     /// File, line and column, if they are known.
     pub location: Option<String>,
     pub backtrace: Option<Backtrace>,
@@ -78,7 +81,11 @@ pub(super) fn catch_node_panic<R>(run: impl FnOnce() -> R) -> Result<R, NodePani
     result.map_err(|panic| match running {
         Some(node) => NodePanic {
             node,
-            message: panic_text(&*panic).to_owned(),
+            message: match panic.downcast_ref() {
+                Some(Mistake(text)) => text.clone(),
+                None => panic_text(&*panic).to_owned(),
+            },
+            is_mistake: panic.is::<Mistake>(),
             location: LOCATION.take(),
             backtrace: BACKTRACE.take(),
         },

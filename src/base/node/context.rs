@@ -20,6 +20,9 @@ use crate::primitives::random::Stream;
 use crate::primitives::text::Text;
 use crate::primitives::time::{LinearClock, LocalTime, WallReading};
 
+/// A timer with this delay never fires. The times of a run end at 584 years.
+const NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
+
 /// The common methods of [`Context`] and [`Machine`]. They are methods of both (without `Deref`),
 /// so that `ctx.reply(token, answer(ctx.now()))` compiles.
 macro_rules! machine_methods {
@@ -205,7 +208,7 @@ impl<'a, M, T> PartContext<'a, M, T> {
     machine_methods!(use<M, T>);
 
     /// Sends a message. The network may lose, delay, duplicate or damage it. A message to the node
-    /// itself arrives immediately after this handler. A message to an unknown node is lost.
+    /// itself arrives immediately after this handler. A message to a node that does not exist ends the test with an error.
     pub fn send(&mut self, to: NodeId, message: M) {
         self.machine.effects.push(Effect::Send(to));
         self.outbox.messages.push(message);
@@ -232,8 +235,13 @@ impl<'a, M, T> PartContext<'a, M, T> {
     /// already set, it is rescheduled, even if it fired while the node was busy.
     ///
     /// The clock continues during a pause. So a pause in the middle of a handler delays the
-    /// handler's later effects, but not its timers.
+    /// handler's later effects, but not its timers. A delay of 100 years or more, such as
+    /// `Duration::MAX`, means never.
     pub fn set_timer(&mut self, timer: T, delay: Duration) {
+        if delay >= NEVER {
+            return self.cancel_timer(timer);
+        }
+
         let at = self.machine.effects.now + self.machine.clock.true_span(delay);
         self.outbox.timers.push((timer, TimerUpdate::Set(at)));
     }

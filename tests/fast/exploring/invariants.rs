@@ -84,7 +84,10 @@ fn an_error_or_a_failed_assertion_describes_the_problem() {
             Some((id, node)) => Err(format!("{id} has {}", node.0)),
             None => Ok(()),
         })
-        .always("assertion", |nodes| nodes.iter().for_each(|node| assert_ne!(node.0, 4)));
+        .always("assertion", |nodes| {
+            nodes.iter().for_each(|node| assert_ne!(node.0, 4));
+            true
+        });
 
     let found = run(&system, &[]);
     let [result, assertion] = &found.violations[..] else { panic!("{found}") };

@@ -211,6 +211,7 @@ fn a_panic_while_hashing_a_timer_or_dropping_a_node_is_a_violation() {
 /// last one, and redirects most requests to nodes that may not exist.
 #[derive(Default)]
 struct AssumesSeven {
+    greets_all: bool,
     requests: u32,
 }
 
@@ -225,7 +226,9 @@ impl Node for AssumesSeven {
     type Timer = ();
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        (0..=LAST.0).for_each(|node| ctx.send(NodeId(node), Hello));
+        if self.greets_all {
+            (0..=LAST.0).for_each(|node| ctx.send(NodeId(node), Hello));
+        }
 
         let generation = Generation(1);
         for claim in [
@@ -299,37 +302,32 @@ fn scenario(nodes: usize) -> Scenario {
 }
 
 #[test]
-fn a_message_to_a_missing_node_is_lost_and_clients_ignore_redirects_to_it() {
+fn a_message_to_a_missing_node_is_an_error() {
+    let system = opaque("own", |_| AssumesSeven { greets_all: true, requests: 0 });
+    let error = run_on(&system, &scenario(3), &RunOptions::default()).unwrap_err();
+    let expected = "n1 sends `hello` to `NodeId(3)`, but the ids of this run go from 0 to 2; take";
+    assert!(error.message.starts_with(expected), "{error}");
+}
+
+#[test]
+fn clients_ignore_redirects_to_a_missing_node() {
     let system = opaque("own", |_| AssumesSeven::default());
-    let keep = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let run = run_on(&system, &scenario(3), &keep).expect("it runs");
+    let run = run_on(&system, &scenario(3), &RunOptions::default()).expect("it runs");
 
-    let misaddressed: Vec<(NodeId, NodeId)> = run
-        .recording
-        .trace
-        .iter()
-        .filter_map(|event| match event.fact {
-            Fact::Misaddressed { to, .. } => event.node.map(|from| (from, to)),
-            _ => None,
-        })
-        .collect();
-    let missing = (0..3).flat_map(|from| (3..7).map(move |to| (NodeId(from), NodeId(to))));
-    assert_eq!(misaddressed, missing.collect::<Vec<_>>());
-
-    assert_eq!(run.messages.lost, 3 * 4, "nothing else was lost");
     assert_eq!(run.messages.sent, run.messages.lost + run.messages.delivered);
     assert!(run.operations.ok > 100, "{run}");
     assert!(run.violations.iter().all(|found| found.checker != "panic"), "{run}");
 }
 
 #[test]
-fn shrinking_removes_nodes_that_others_still_send_to() {
-    let system = opaque("own", |_| AssumesSeven::default()).checker(Unsociable::default);
+fn shrinking_keeps_nodes_that_others_send_to() {
+    let system = opaque("own", |_| AssumesSeven { greets_all: true, requests: 0 });
+    let system = system.checker(Unsociable::default);
     let scenario = Scenario { checks: Checks::Default, ..scenario(7) };
     let options = ShrinkOptions { checker: Some("unsociable".into()), ..ShrinkOptions::default() };
     let shrunk = shrink(&system, &scenario, &options).expect("it fails");
 
-    assert_eq!(shrunk.after.nodes, 2, "{:?}", shrunk.explanation);
+    assert_eq!(shrunk.after.nodes, 7, "{:?}", shrunk.explanation);
     assert_eq!(shrunk.report.verdict, RunVerdict::Violation);
 }
 

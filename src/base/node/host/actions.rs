@@ -9,6 +9,7 @@ use std::fmt::Debug;
 
 use crate::node::Node;
 use crate::node::context::Context;
+use crate::node::mistake::Mistake;
 use crate::primitives::ids::NodeId;
 use crate::primitives::names::interned;
 use crate::primitives::random::{Purpose, Stream};
@@ -57,10 +58,11 @@ impl<N: Node> Actions<N> {
         let text = interned(&format!("{action:?}"));
 
         // If two actions had the same text, one of their handlers would never run.
-        assert!(
-            self.find(node, text).is_none_or(|first| first.generator() == action.generator()),
-            "two calls of `action` yield the text `{text}`; give each action a type of its own"
-        );
+        if self.find(node, text).is_some_and(|first| first.generator() != action.generator()) {
+            Mistake::raise(format!(
+                "two calls of `action` yield the text `{text}`; give each action a type of its own"
+            ));
+        }
         text
     }
 
