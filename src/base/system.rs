@@ -264,6 +264,15 @@ impl Description {
         self.kinds.iter().any(NodeKind::tolerates_losses)
     }
 
+    /// The functions of a user's clients that elara does not define.
+    pub fn own_functions(&self) -> impl Iterator<Item = &'static str> {
+        let called = match self.default_clients {
+            DefaultClients::Functions(functions) => functions,
+            DefaultClients::None | DefaultClients::Workload(_) => &[],
+        };
+        called.iter().copied().filter(|name| !functions::STANDARD.contains(name))
+    }
+
     /// Whether a user has built it with the public builder.
     #[must_use]
     pub fn is_built_by_user(&self) -> bool {

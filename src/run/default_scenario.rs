@@ -102,10 +102,7 @@ fn measure(
         keys["faults"] = vec![json!({ "at": "0s", "action": "any" }); MEASURED_ACTIONS].into();
     }
 
-    // Only these changes can alter the timers.
-    let mut changes = changes.to_vec();
-    changes.retain(|change| change.starts_with("system.") || change.starts_with("cluster."));
-    let mut scenario = parse(system, keys, &changes)?;
+    let mut scenario = parse(system, keys, &changes_of_nodes(changes))?;
     if load == Load::None {
         scenario.workload.clients.clear();
     }
@@ -114,6 +111,15 @@ fn measure(
     let options = simulation_options(system, &scenario, &RunOptions::default());
     let checkers = Checkers::new(CheckerOptions::new(scenario.cluster.size()));
     Ok(Simulation::with_host(options, system.host(config), checkers).measure_times())
+}
+
+/// The changes that can alter the timers, and those that a promise of the cluster may need.
+fn changes_of_nodes(changes: &[String]) -> Vec<String> {
+    const PATHS: [&str; 4] = ["system.", "cluster.", "workload.kind", "workload.consistency"];
+
+    let mut changes = changes.to_vec();
+    changes.retain(|change| PATHS.iter().any(|path| change.starts_with(path)));
+    changes
 }
 
 /// Completes the keys of a default scenario, and reads it with these changes. Its name is that of

@@ -312,10 +312,11 @@ pub(super) fn defaults_of_kind(json: &Json, context: &Context<'_>) -> Decoded<Wo
     workload.once = kind.writes_per_key.is_some();
     let mut levels = (kind.levels)();
     levels.retain(|level| is_promised(level, context.system()));
-    for level in context.consistency.into_iter().chain(levels) {
-        workload.operations.retain(|(function, _)| level.judges(function));
-        workload.once |= level.looks_up_writers();
-    }
+    levels.extend(context.consistency);
+    // A function that only some of the levels can judge stays, and is an error later.
+    let is_judged = |function: &str| levels.iter().any(|level| level.judges(function));
+    workload.operations.retain(|(function, _)| levels.is_empty() || is_judged(function));
+    workload.once |= levels.iter().any(|level| level.looks_up_writers());
 
     // A system need not have a function whose calls may all fail anyway.
     workload.operations.retain(|(name, _)| {

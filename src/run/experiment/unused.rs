@@ -7,6 +7,7 @@ use elara_base::trace::FaultKind;
 use elara_base::words::join_list;
 use elara_scenario::expectations::Checks;
 use elara_scenario::{Scenario, path_covers};
+use elara_simulation::world::fault::{ConcreteFault, MachineFault};
 use elara_simulation::world::nemesis::{HealScope, Nemesis, SwarmEntry};
 
 use crate::experiment::{allowed_faults, settings, size};
@@ -36,6 +37,7 @@ pub fn not_tested(scenario: &Scenario) -> Vec<String> {
     };
     sentences.extend(settings_of_steps(scenario));
     sentences.extend(missing_clients(scenario));
+    sentences.extend(unjudged_answers(scenario));
     sentences.extend(missing_changes(scenario));
     sentences
 }
@@ -112,15 +114,17 @@ fn not_survived(scenario: &Scenario) -> Vec<String> {
 /// The sentence about the statements that only a swarm acts on, for a scenario without one.
 fn drawn_only_by_swarms(scenario: &Scenario) -> Option<String> {
     let system = &scenario.system.description;
-    let mut stated: Vec<FaultKind> =
-        scenario.faults.iter().map(|scheduled| scheduled.fault.kind()).collect();
+    let mut faults: Vec<&ConcreteFault> =
+        scenario.faults.iter().map(|scheduled| &scheduled.fault).collect();
     if let Nemesis::Generators(generators) = &scenario.nemesis {
-        stated.extend(generators.iter().map(|generator| generator.fault.kind()));
+        faults.extend(generators.iter().map(|generator| &generator.fault));
     }
+    let stated: Vec<FaultKind> = faults.iter().map(|fault| fault.kind()).collect();
 
     let mut parts = Vec::new();
     for (fault, kind, noun) in INJECTED {
-        if system.survives_fault(fault) && !stated.contains(&kind) {
+        let is_stated = faults.iter().any(|stated| is_instance(stated, fault, kind));
+        if system.survives_fault(fault) && !is_stated {
             parts.push(noun.to_owned());
         }
     }
@@ -144,6 +148,23 @@ fn drawn_only_by_swarms(scenario: &Scenario) -> Option<String> {
     parts.extend(smaller_clusters(scenario));
 
     (!parts.is_empty()).then(|| format!("{}: only a swarm draws these", join_list(parts)))
+}
+
+/// Whether a fault of a scenario is one of a builder, whose `kind` is that in [`INJECTED`].
+fn is_instance(stated: &ConcreteFault, fault: Fault, kind: FaultKind) -> bool {
+    let ConcreteFault::Machine { effect: MachineFault::Disk(disk), .. } = stated else {
+        return stated.kind() == kind;
+    };
+
+    let errors = [disk.sync_failure, disk.read_error, disk.write_error];
+    match fault {
+        Fault::SlowDisk => disk.slower.is_some(),
+        Fault::DiskError => {
+            errors.iter().any(Option::is_some) || disk.full.or(disk.stalled).is_some()
+        }
+        Fault::DiskCorruption => disk.silent_damage().next().is_some(),
+        _ => false,
+    }
 }
 
 /// Whether the cluster of the scenario is large enough to lose a node.
@@ -179,20 +200,41 @@ fn missing_clients(scenario: &Scenario) -> Option<String> {
         return expects_clients.then(|| "clients: the scenario has none".to_owned());
     }
 
+    let called = workload.called_functions();
+    let uncalled = |functions: &[&str]| -> Vec<String> {
+        let uncalled = functions.iter().filter(|function| !called.contains(function));
+        uncalled.map(|function| format!("`{function}`")).collect()
+    };
     let missing = match system.default_clients {
         DefaultClients::None => return None,
-        DefaultClients::Workload(name) if workload.kind.is_some_and(|kind| kind.name == name) => {
-            return None;
-        }
-        DefaultClients::Workload(name) => vec![format!("the workload {name}")],
-        DefaultClients::Functions(functions) => {
-            let called = workload.called_functions();
-            let uncalled = functions.iter().filter(|function| !called.contains(function));
-            uncalled.map(|function| format!("`{function}`")).collect()
-        }
+        DefaultClients::Workload(name) => match workload.kind.filter(|kind| kind.name == name) {
+            None => vec![format!("the workload {name}")],
+            Some(kind) => {
+                let usual = kind.functions.iter().filter(|(_, weight)| *weight > 0);
+                uncalled(&usual.map(|(function, _)| function.name).collect::<Vec<_>>())
+            }
+        },
+        DefaultClients::Functions(functions) => uncalled(functions),
     };
     (!missing.is_empty())
         .then(|| format!("{}: the scenario has other operations", join_list(missing)))
+}
+
+/// The sentence about standard functions whose answers no checker judges, because the clients also
+/// call functions of the user's own.
+fn unjudged_answers(scenario: &Scenario) -> Option<String> {
+    let system = &scenario.system.description;
+    let DefaultClients::Functions(functions) = system.default_clients else { return None };
+    let own: Vec<String> = system.own_functions().map(|name| format!("`{name}`")).collect();
+    if own.is_empty() || own.len() == functions.len() || system.promises.is_some() {
+        return None;
+    }
+
+    Some(format!(
+        "linearizability: elara does not know the effect of {}; if there is none on the keys, add \
+         `.promises(&[\"linearizability\", \"progress\"])`",
+        join_list(own)
+    ))
 }
 
 /// The sentence about the builder's changes of the default scenario that this scenario lacks. A

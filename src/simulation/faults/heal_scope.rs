@@ -172,6 +172,14 @@ impl Simulation {
             return None;
         }
 
+        // Clients need a server, even if its kind may lose all its nodes.
+        let served = self.options.cluster.served();
+        if !self.options.workload.clients.is_empty()
+            && !served.iter().any(|node| core.contains(node))
+        {
+            core.extend(stream.pick(&served));
+        }
+
         for clients in &self.options.workload.clients {
             let Some(region) = clients.near else { continue };
             let region = &self.options.cluster.regions[region].nodes;
@@ -183,7 +191,7 @@ impl Simulation {
         // The program of a client decides for itself whether it asks other servers.
         if !self.options.host.has_client_programs {
             let cluster = &self.options.cluster;
-            core.extend(self.options.workload.fixed_nodes(&cluster.served()));
+            core.extend(self.options.workload.fixed_nodes(&served));
             // No other node can take over the work of a proxy, say.
             core.extend(cluster.nodes().skip(cluster.size() - cluster.other_hosts));
         }

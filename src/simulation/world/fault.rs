@@ -541,7 +541,7 @@ impl DiskFault {
     }
 
     /// The names of the ways in which it silently changes durable data.
-    pub(crate) fn silent_damage(&self) -> impl Iterator<Item = &'static str> + use<> {
+    pub fn silent_damage(&self) -> impl Iterator<Item = &'static str> + use<> {
         let kinds = [
             ("misdirected-write", self.misdirected_write > NEVER),
             ("bit-rot", self.bit_rot > Some(0)),

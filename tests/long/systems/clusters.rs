@@ -333,6 +333,41 @@ fn a_promise_replaces_the_level_of_the_workload() {
 }
 
 #[test]
+fn each_promise_is_checked_or_refused() {
+    let store = || Cluster::of(1, |_| Store::default());
+    let stale = store().clients(&workload::REGISTER).promises(&["fresh-reads"]);
+    let run = run_on(&stale, &stale.scenario(), &RunOptions::default()).unwrap();
+    assert!(run.nothing_to_check.contains_key("fresh-reads"), "{run}");
+
+    let bounded = store().clients(&workload::REGISTER).promises(&["bounded-staleness"]);
+    bounded.set("workload.consistency=bounded-staleness=500ms").expect_ok(1..=3);
+
+    let both = &["linearizability", "causal-consistency"];
+    let message =
+        failure_of(|| drop(store().clients(&workload::CAS_REGISTER).promises(both).scenario()));
+    assert!(message.contains("cannot judge `cas`"), "{message}");
+}
+
+#[test]
+fn reads_beside_an_update_of_the_users_own_are_not_judged() {
+    // The store takes `bump` for a write.
+    let cluster = || Cluster::of(1, |_| Store::default()).clients(&["read", "write", "bump"]);
+    cluster().expect_ok(1..=10);
+    let sentences = elara_run::not_tested(&cluster().scenario());
+    assert!(sentences.iter().any(|text| text.starts_with("linearizability: ")), "{sentences:?}");
+
+    let message = failure_of(|| cluster().promises(&["linearizability"]).expect_ok(1..=10));
+    assert!(message.contains("(linearizability)"), "{message}");
+}
+
+#[test]
+fn clients_keep_a_server_even_if_all_of_its_kind_may_be_lost() {
+    let gateways = Nodes::new("gateway", 1, |_| Store::default()).may_lose(1).serves_clients();
+    let cluster = Cluster::of(3, |_| Store::default()).nodes(gateways);
+    cluster.clients(&workload::REGISTER).expect_ok(1..=24);
+}
+
+#[test]
 fn a_failure_that_needs_a_switch_is_found_with_listed_faults_and_its_record_states_it() {
     let nodes = Nodes::new("node", 3, |config| Echo { count: config.is_on("cache").into() });
     let cluster = Cluster::new("cached", nodes)
