@@ -412,7 +412,7 @@ impl Scenario {
 
         let description = &self.system.description;
         if description.is_built_by_user()
-            && let Err((problem, fix)) = description.check_faults()
+            && let Err((problem, fix)) = description.check_faults(&self.cluster.kind_sizes())
         {
             let problem = format!("{} makes no sense: {problem}", description.name);
             return Err(Problem::at_key(json, "system", problem).hint(fix));

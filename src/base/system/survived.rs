@@ -96,11 +96,12 @@ impl Description {
         swarm_kinds(fault, self.host).iter().all(|kind| self.survives.contains(kind))
     }
 
-    /// Checks that the statements of a user's cluster about its faults fit together.
+    /// Checks that the statements of a user's cluster about its faults fit together. `sizes` has the
+    /// number of nodes of each kind in a scenario, which may be more than the builder's.
     ///
     /// # Errors
     /// The contradiction, and its fix.
-    pub fn check_faults(&self) -> Result<(), (String, String)> {
+    pub fn check_faults(&self, sizes: &[usize]) -> Result<(), (String, String)> {
         if self.survives_lasting_cuts && !self.survives_fault(Fault::Partition) {
             let problem = "it survives lasting cuts, but assumes that there are no partitions";
             let fix = "leave `Fault::Partition` out of `assumes_no`, or `Fault::LastingCut` out of \
@@ -108,9 +109,11 @@ impl Description {
             return Err((problem.to_owned(), fix.to_owned()));
         }
 
-        let may_stop = |kind: &NodeKind| !kind.is_spared && kind.may_stop.of(kind.count_max) > 0;
+        let may_stop = |(kind, size): (&NodeKind, &usize)| {
+            !kind.is_spared && kind.may_stop.of(kind.count_max.max(*size)) > 0
+        };
         let has_other_victims = self.other_hosts.iter().any(|host| !host.is_script);
-        if self.kinds.iter().any(may_stop) || has_other_victims {
+        if self.kinds.iter().zip(sizes).any(may_stop) || has_other_victims {
             return Ok(());
         }
 
