@@ -2,8 +2,10 @@
 //! *sometimes*.
 //!
 //! The event loop shows the nodes to each invariant after every handler. A handler runs in one
-//! call, so an invariant sees its result even if a crash later cuts it short. That state is one
-//! which the node would have reached with a faster disk, so it must be safe too.
+//! call, so the memory of a node that waits for its disk is ahead of the run, and a crash may still
+//! undo it. An `always` must not remember that memory, so it does not see such a node. But a count
+//! of copies may be false for just that reason. So a clone of the closure then gives a *second
+//! opinion*, with all running nodes, and a violation needs both to be false.
 //!
 //! An invariant changes no event: a run has the same digest with and without invariants, unless an
 //! `eventually` needs a longer recovery phase than the run would have had.
@@ -86,8 +88,8 @@ pub struct StateDump {
 
 /// The memory of the running nodes of the type `N`, in the order of their ids.
 ///
-/// A node that is down has no memory, so it is missing. So is one that has not started yet, and one
-/// that is Byzantine because it has a twin.
+/// A node that is down has no memory, so it is missing. So is one that is Byzantine because it has
+/// a twin.
 pub struct NodeStates<'a, N> {
     nodes: &'a [NodeMemory<'a>],
     /// The node that has just handled an input, if the check is due to one.
@@ -182,7 +184,18 @@ impl InvariantResult for Result<(), String> {
 }
 
 /// Returns the problem if the invariant is false.
-type Condition = Box<dyn FnMut(NodeStates<'_, ()>) -> Option<String>>;
+type Condition = Box<dyn Closure>;
+
+/// A condition that can be copied with all that it remembers.
+trait Closure: FnMut(NodeStates<'_, ()>) -> Option<String> {
+    fn copy(&self) -> Condition;
+}
+
+impl<F: FnMut(NodeStates<'_, ()>) -> Option<String> + Clone + 'static> Closure for F {
+    fn copy(&self) -> Condition {
+        Box::new(self.clone())
+    }
+}
 
 /// A named closure over the memory of all nodes.
 pub struct Invariant {
@@ -245,6 +258,8 @@ pub struct Inspection<'a> {
     pub nodes: &'a [NodeMemory<'a>],
     /// The nodes that wait for their disks inside a handler. Their memory is ahead of the run.
     pub unfinished: &'a [NodeId],
+    /// Whether some nodes have not had their first start yet.
+    pub is_starting: bool,
     /// Dumps their states, if the run records states now.
     pub dump: &'a dyn Fn() -> Option<Box<StateDump>>,
 }
@@ -302,6 +317,30 @@ impl InvariantChecker {
         if !holds {
             self.problem = problem;
         }
+    }
+
+    /// Evaluates an `always` without the `unfinished` nodes. Returns whether it is false, and the
+    /// second opinion agrees.
+    fn is_broken(&mut self, inspection: &Inspection<'_>) -> bool {
+        let Inspection { moment, nodes, unfinished, .. } = *inspection;
+        // To the first call, all nodes are new.
+        let handled_by = self.current.and(inspection.handled_by);
+        if unfinished.is_empty() {
+            self.evaluate(moment.at, nodes, handled_by);
+            return self.is_false();
+        }
+
+        let mut copy = (*self.condition).copy();
+        let finished = nodes.iter().filter(|(node, _)| !unfinished.contains(node));
+        self.evaluate(moment.at, &finished.copied().collect::<Vec<_>>(), handled_by);
+        if !self.is_false() {
+            return false;
+        }
+
+        let all = NodeStates { nodes, handled_by, types: &self.types, node_type: PhantomData };
+        let is_confirmed = problem_of(self.name, &mut copy, all).is_some();
+        self.has_held |= !is_confirmed;
+        is_confirmed
     }
 
     const fn is_false(&self) -> bool {
@@ -363,19 +402,10 @@ impl BuiltInChecker for InvariantChecker {
     /// Evaluates the invariant if it is due: an `always` after each handler, an `eventually` on the
     /// live nodes during the recovery phase, and a `sometimes` until it has held once.
     fn inspect(&mut self, inspection: Inspection<'_>, run: &RunState) -> Result<(), Violation> {
-        let Inspection { moment, input_at, handled_by, nodes, unfinished, dump } = inspection;
+        let Inspection { moment, input_at, handled_by, nodes, dump, .. } = inspection;
         match (self.when, handled_by) {
-            (When::Always, Some(node)) => {
-                if unfinished.is_empty() {
-                    self.evaluate(moment.at, nodes, handled_by);
-                } else {
-                    // Leave out the nodes whose memory is ahead of the run: they wait for their
-                    // disks.
-                    let finished = nodes.iter().filter(|(node, _)| !unfinished.contains(node));
-                    self.evaluate(moment.at, &finished.copied().collect::<Vec<_>>(), handled_by);
-                }
-
-                if self.is_false() {
+            (When::Always, Some(node)) if !inspection.is_starting => {
+                if self.is_broken(&inspection) {
                     let message = format!("`{}` is false after a step of {node}", self.name);
                     let violation = Violation::new(moment, self.with_problem(message));
                     let input = Moment { at: input_at, ..moment };

@@ -17,7 +17,8 @@ use elara_base::system::deployment::Deployment;
 use elara_base::trace::notice::NoticeReader;
 use elara_base::trace::{Endpoint, Event, Fact, Interest, Moment, Stage, Trace};
 use elara_base::words::Words;
-use elara_checkers::invariant::{Inspection, StateDump};
+use elara_base::words::join_list;
+use elara_checkers::invariant::{Inspection, NodeMemory, StateDump};
 use elara_checkers::metrics::Meter;
 use elara_checkers::{
     Checkers, Novelty, PANIC, Property, Severity, Verdict, Violation, ViolationKind,
@@ -26,9 +27,11 @@ use regex_lite::Regex;
 
 use crate::Simulation;
 use crate::limits::ActionTally;
+use crate::machine::SimulatedMachine;
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::{LeaderSpan, NoticeCount, OperationCounts, Outcome, RunPhase, TimelineStep};
 use crate::panics::{NodePanic, run_node_code};
+use crate::world::cluster::Topology;
 use crate::world::network::NetworkStatistics;
 
 /// The number of steps into which the timeline divides the `duration` of a run.
@@ -411,6 +414,35 @@ impl Outcome {
     }
 }
 
+/// The end of a violation's message: the nodes that the invariant has not `seen`, and why. Empty if
+/// it has seen all.
+#[cold]
+fn unseen_nodes(
+    machines: &[SimulatedMachine],
+    cluster: &Topology,
+    seen: &[NodeMemory<'_>],
+) -> String {
+    let mut unseen = Vec::new();
+    for machine in &machines[..cluster.size() - cluster.other_hosts] {
+        let why = if cluster.is_byzantine(machine.id) {
+            "Byzantine"
+        } else if machine.has_valid_memory() {
+            "starting"
+        } else {
+            "down"
+        };
+        if seen.iter().all(|(node, _)| *node != machine.id) {
+            unseen.push(format!("{} ({why})", machine.id));
+        }
+    }
+
+    if unseen.is_empty() {
+        String::new()
+    } else {
+        format!("; it did not see {}", join_list(unseen))
+    }
+}
+
 impl Simulation {
     /// Shows the memory of the honest nodes to the invariants, after the node `handled_by` has
     /// handled `input`. `handled_by` is `None` for a check that follows no handler.
@@ -428,8 +460,10 @@ impl Simulation {
 
         let mut count = 0;
         let mut unfinished = Vec::new();
+        let mut is_starting = false;
         for machine in &self.machines {
             if !machine.has_valid_memory() || self.options.cluster.is_byzantine(machine.id) {
+                is_starting |= machine.awaits_first_start();
                 continue;
             }
             if let Some(memory) = self.host.memory(machine.id) {
@@ -451,6 +485,7 @@ impl Simulation {
             handled_by,
             nodes,
             unfinished: &unfinished,
+            is_starting,
             dump,
         };
 
@@ -462,10 +497,12 @@ impl Simulation {
             return;
         }
 
+        let unseen = unseen_nodes(&self.machines, &self.options.cluster, nodes);
         let stop_at = observer.stop_at.as_deref();
         for (property, mut violation, novelty) in violations {
             if novelty != Novelty::Repeated {
                 violation.dump = states.dump(moment.at, nodes, handled_by);
+                violation.message = violation.message.then(unseen.clone());
             }
             observer.outcome.add_violation(property, violation, novelty, stop_at);
         }
