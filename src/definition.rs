@@ -395,7 +395,7 @@ macro_rules! cluster_methods {
         /// true. It sees the nodes that the recovery phase has healed.
         ///
         /// The run ends once it has held for half a second, and one seed in eight waits for a
-        /// twelfth of `recovery`. It is violated if that does not happen within `recovery`.
+        /// twelfth of `recovery` or for the nodes' timers. It is violated if that does not happen within `recovery`.
         pub fn eventually<R: $crate::system::InvariantResult>(
             self,
             name: &'static str,

@@ -2,7 +2,8 @@
 //!
 //! A fixed scenario suits only one order of magnitude. A run of 5 s is too short for an election
 //! with timeouts of 10 s, and a delay of 5 ms stalls a protocol with timeouts of 2 ms. So the nodes
-//! run briefly without faults, and all times are derived from the timers that they set.
+//! run briefly without faults, and all times are derived from the timers that they set. A further
+//! run tests that guess, because nodes that count ticks may need far longer than their timers.
 
 use std::slice;
 use std::time::Duration;
@@ -22,6 +23,7 @@ use crate::{simulation_options, system_config};
 const USUAL_TIMES: NodeTimes = NodeTimes {
     shortest_timer: Duration::from_millis(50),
     longest_timer: Duration::from_millis(400),
+    longest_wait: Duration::from_millis(400),
     first_reaction: Duration::ZERO,
 };
 
@@ -39,6 +41,11 @@ const LOSS: f64 = 0.01;
 /// `recovery` lasts this many timeouts, and at least as long as [`RECOVERY_MIN`].
 const RECOVERY_TIMEOUTS: u32 = 300;
 const RECOVERY_MIN: Duration = Duration::from_secs(10);
+/// It also lasts about this many times as long as the longest timer that a run waits for.
+const RECOVERY_WAITS: u32 = 3;
+
+/// If the first update succeeds after more timeouts than this, the timeout was guessed too short.
+const FIRST_UPDATE_TIMEOUTS_MAX: u32 = 4;
 
 /// The default scenario of a user's Rust nodes, with the changes that their builder states.
 ///
@@ -50,13 +57,32 @@ pub fn default_scenario(system: &dyn System) -> Result<Scenario, ScenarioError> 
     // An idle cluster shows its timeouts best, but some timers are set only for a request.
     let idle = measure(system, changes, Load::None)?;
     let loaded = measure(system, changes, Load::Usual)?;
-    let times = match (idle, loaded) {
+    let mut times = match (idle, loaded) {
         (Some(idle), Some(loaded)) if loaded.shortest_timer * 2 < idle.shortest_timer => {
             NodeTimes { shortest_timer: loaded.shortest_timer, ..idle }
         }
         (idle, loaded) => idle.or(loaded).unwrap_or(USUAL_TIMES),
     };
+    for measured in idle.iter().chain(&loaded) {
+        times.longest_wait = times.longest_wait.max(measured.longest_wait);
+    }
 
+    let mut calm = keys_for(system, times);
+    calm["nemesis"] = json!([]);
+    calm["network"]["loss"] = 0.into();
+    calm["duration"] = "10m".into();
+    let calm = parse(system, calm, &changes_of_nodes(changes))?;
+    if let Some(first_update) = simulation(system, &calm).measure_first_update()
+        && first_update > timeout_of(times) * FIRST_UPDATE_TIMEOUTS_MAX
+    {
+        times.first_reaction = first_update;
+    }
+
+    parse(system, keys_for(system, times), changes)
+}
+
+/// The keys of the scenario for nodes with these times.
+fn keys_for(system: &dyn System, times: NodeTimes) -> Value {
     let survives_loss = system.description().survives.contains(&SwarmKind::Link);
     let loss = if survives_loss { LOSS } else { 0.0 };
 
@@ -65,7 +91,8 @@ pub fn default_scenario(system: &dyn System) -> Result<Scenario, ScenarioError> 
     let timeout = timeout_of(times);
     let delay = (rounded(times.shortest_timer) / 8).min(timeout / 80).max(Duration::from_micros(1));
     let between = |low, high| json!({ "uniform": [duration_text(low), duration_text(high)] });
-    let scenario = json!({
+    let recovery = (timeout * RECOVERY_TIMEOUTS).max(rounded(times.longest_wait * RECOVERY_WAITS));
+    json!({
         "network": { "delay": between(delay / 10, delay), "loss": loss },
         "disk": { "sync": between(delay / 10, delay / 2) },
         "workload": {
@@ -77,9 +104,8 @@ pub fn default_scenario(system: &dyn System) -> Result<Scenario, ScenarioError> 
         "nemesis": "swarm",
         "calm": duration_text(timeout * 5 / 4),
         "duration": duration_text(timeout * 25 / 2),
-        "recovery": duration_text((timeout * RECOVERY_TIMEOUTS).max(RECOVERY_MIN)),
-    });
-    parse(system, scenario, changes)
+        "recovery": duration_text(recovery.max(RECOVERY_MIN)),
+    })
 }
 
 /// The inputs of the run that is measured.
@@ -106,11 +132,15 @@ fn measure(
     if load == Load::None {
         scenario.workload.clients.clear();
     }
+    Ok(simulation(system, &scenario).measure_times())
+}
 
-    let config = system_config(&scenario, &[]).expect("no pattern is off");
-    let options = simulation_options(system, &scenario, &RunOptions::default());
+/// A simulation without checkers.
+fn simulation(system: &dyn System, scenario: &Scenario) -> Simulation {
+    let config = system_config(scenario, &[]).expect("no pattern is off");
+    let options = simulation_options(system, scenario, &RunOptions::default());
     let checkers = Checkers::new(CheckerOptions::new(scenario.cluster.size()));
-    Ok(Simulation::with_host(options, system.host(config), checkers).measure_times())
+    Simulation::with_host(options, system.host(config), checkers)
 }
 
 /// The changes that can alter the timers, and those that a promise of the cluster may need.
@@ -151,7 +181,7 @@ pub fn parse(
 
 /// The time that the nodes need to react to a failure.
 fn timeout_of(times: NodeTimes) -> Duration {
-    let NodeTimes { shortest_timer, longest_timer, first_reaction } = times;
+    let NodeTimes { shortest_timer, longest_timer, first_reaction, .. } = times;
     let bounded =
         longest_timer.clamp(shortest_timer * TIMEOUT_TICKS_MIN, shortest_timer * TIMEOUT_TICKS_MAX);
     rounded(bounded.max(first_reaction)).clamp(Duration::from_micros(100), Duration::from_secs(200))
@@ -188,6 +218,7 @@ mod tests {
             let times = NodeTimes {
                 shortest_timer: millis(shortest),
                 longest_timer: millis(longest),
+                longest_wait: millis(longest),
                 first_reaction: millis(reaction),
             };
             assert_eq!(timeout_of(times), millis(expected), "{times:?}");

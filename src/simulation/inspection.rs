@@ -28,6 +28,8 @@ pub struct NodeTimes {
     pub shortest_timer: Duration,
     /// The delay of the longest timer.
     pub longest_timer: Duration,
+    /// The longest delay of a timer for which a run can afford to wait.
+    pub longest_wait: Duration,
     /// The time until the first leader, or else until the first message. For nodes that count
     /// ticks, only this shows their timeouts.
     pub first_reaction: Duration,
@@ -37,7 +39,38 @@ pub struct NodeTimes {
 const MEASURED_EVENTS_MAX: u32 = 5_000;
 const MEASURED_MESSAGES_MAX: u64 = 100;
 
+/// A run waits for a timer that is at most this many times as long as the shortest.
+const WAITED_TICKS_MAX: u32 = 50_000;
+
+/// [`Simulation::measure_first_update`] gives up after this many events.
+const FIRST_UPDATE_EVENTS_MAX: u32 = 1_000_000;
+
 impl Simulation {
+    /// The time until a client's update succeeds. `None` if none does, or if there are no updates.
+    #[must_use]
+    pub fn measure_first_update(mut self) -> Option<Duration> {
+        // If a node panics, the real runs will report that.
+        let _ = catch_node_panic(|| {
+            self.begin();
+            if self.plan_probes().is_empty() {
+                return;
+            }
+
+            for _ in 0..FIRST_UPDATE_EVENTS_MAX {
+                let Some((at, event)) = self.queue.pop() else { return };
+                if at >= self.options.recovery_start()
+                    || self.observer.outcome.first_update.is_some()
+                {
+                    return;
+                }
+                self.dispatch(at, event);
+            }
+        });
+        self.drop_nodes();
+
+        Some(self.observer.outcome.first_update?.since(Instant::ZERO))
+    }
+
     /// Runs the first events, to measure the nodes' timers and their first reaction. `None` if no
     /// node sets a timer in them.
     #[must_use]
@@ -77,9 +110,12 @@ impl Simulation {
         self.drop_nodes();
 
         let first_leader = self.observer.outcome.leaders.first().map(|span| span.from);
+        let shortest_timer = *delays.first()?;
+        let waits = delays.iter().filter(|delay| **delay <= shortest_timer * WAITED_TICKS_MAX);
         Some(NodeTimes {
-            shortest_timer: *delays.first()?,
+            shortest_timer,
             longest_timer: *delays.last()?,
+            longest_wait: *waits.max()?,
             first_reaction: first_leader.or(first_message).unwrap_or_default().since(Instant::ZERO),
         })
     }

@@ -47,8 +47,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A pause is at least the age of its step, divided by this, so that a long wait costs little.
 const PAUSE_DIVISOR: u32 = 8;
 
-/// One seed in this many checks that the recovery lasts: it settles for a part of the limit, and
-/// then reads and probes again.
+/// One seed in this many checks that the recovery lasts: it settles for a part of the limit, or
+/// until the nodes' timers are due, and then reads and probes again.
 const RECHECK_ONE_IN: u64 = 8;
 const RECHECK_DIVISOR: u32 = 12;
 
@@ -150,11 +150,24 @@ impl Simulation {
         steps.extend(&pass);
         let mut stream = Stream::new(self.options.seed, Purpose::Nemesis, RECHECK_STREAM, 0);
         if stream.below(RECHECK_ONE_IN) == 0 {
-            steps.push(RecoveryStep::Settle(self.options.recovery / RECHECK_DIVISOR));
+            let span = (self.options.recovery / RECHECK_DIVISOR).max(self.wait_for_timers());
+            steps.push(RecoveryStep::Settle(span));
             steps.extend(&pass);
         }
         steps.push(RecoveryStep::Settle(STEADY));
         steps
+    }
+
+    /// The time until each timer of a Rust node is due, apart from those beyond the limit. The
+    /// timers of other hosts are those of their runtimes and kernels.
+    fn wait_for_timers(&self) -> Duration {
+        if !self.options.host.can_be_stepped() {
+            return Duration::ZERO;
+        }
+
+        let deadlines = self.machines.iter().flat_map(|machine| machine.timers.deadlines());
+        let waits = deadlines.map(|(_, deadline)| deadline.max(self.now).since(self.now));
+        waits.filter(|wait| *wait <= self.options.recovery).max().unwrap_or_default()
     }
 
     /// Whether there are probes to send, and a reason to send them.
