@@ -60,18 +60,25 @@ impl Simulation {
             self.correct_clocks();
         }
 
-        let mut stream = Stream::new(self.options.seed, Purpose::Nemesis, CORE_STREAM, 0);
-        let Some(core) = self.pick_core(&mut stream) else { return self.heal_everything() };
+        let Some((core, mut outside)) = self.plan_losses() else { return self.heal_everything() };
         self.heal_core(&core);
         self.record(self.cause, None, Fact::CoreHealed(core.as_slice().into()));
 
-        let mut outside = self.options.cluster.exposed();
-        outside.retain(|node| !core.contains(node) && stream.chance(SWITCH_OFF));
         if self.options.heal_scope == HealScope::Core {
             // A node behind a cut disturbs the others only while it runs.
             outside.retain(|node| !self.observer.outcome.health.is_cut_off_from_core(*node));
         }
         self.switch_off(&outside);
+    }
+
+    /// The core and the nodes to switch off, if the recovery phase began now. `None`: all nodes
+    /// must be healed.
+    pub(crate) fn plan_losses(&self) -> Option<(Vec<NodeId>, Vec<NodeId>)> {
+        let mut stream = Stream::new(self.options.seed, Purpose::Nemesis, CORE_STREAM, 0);
+        let core = self.pick_core(&mut stream)?;
+        let mut lost = self.options.cluster.exposed();
+        lost.retain(|node| !core.contains(node) && stream.chance(SWITCH_OFF));
+        Some((core, lost))
     }
 
     /// Ends the cuts around the core. Nodes that are down or paused stay so.

@@ -45,6 +45,9 @@ const TO_LEADER: Percent = 50;
 /// The further steps that a system gets for its first update, if the search has not let it succeed.
 const CALM_STEPS_MAX: u64 = 12_000;
 
+/// The budget of a short run is log-uniform, and below 2 to this power.
+const SHORT_RUN_BITS: u64 = 7;
+
 /// Chooses and plays all steps of a run. After the first third, the cluster may work undisturbed
 /// until an update succeeds.
 pub(super) fn play(stepper: &mut Stepper<'_>, strategy: &StepStrategy) {
@@ -56,9 +59,13 @@ pub(super) fn play(stepper: &mut Stepper<'_>, strategy: &StepStrategy) {
         scheduler.partition_around(scheduler.leader);
     }
 
-    scheduler.search(strategy.steps / 3);
-    scheduler.await_first_update();
-    scheduler.search(strategy.steps * 2 / 3);
+    if let Some(steps) = scheduler.short_budget() {
+        scheduler.search(steps);
+    } else {
+        scheduler.search(strategy.steps / 3);
+        scheduler.await_first_update();
+        scheduler.search(strategy.steps * 2 / 3);
+    }
 
     // The nodes must recover without the messages that have been held back.
     if !stepper.simulation.options.network.ordered {
@@ -157,6 +164,22 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             handlers: HandlerCounts::new(),
             stepper,
         }
+    }
+
+    /// The budget of a run that ends early, if this is one. Without clients, a protocol may finish
+    /// its work in the first steps, so only a short run can lose a node in the middle of it.
+    /// Actions may bring new work all the time, so half of their runs stay long.
+    fn short_budget(&self) -> Option<u64> {
+        let simulation = &self.stepper.simulation;
+        let (_, lost) = simulation.plan_losses()?;
+        if lost.is_empty() || !simulation.clients.of_workload().is_empty() {
+            return None;
+        }
+
+        let random = &mut stream_of(simulation.options.seed, "the length");
+        let least = 1 << random.below(SHORT_RUN_BITS);
+        let budget = least + random.below(least);
+        (self.actors.is_empty() || random.one_in(2)).then_some(budget)
     }
 
     /// Spends this many steps on the search of the seed.
