@@ -269,6 +269,9 @@ impl Simulation {
             if machine.is_mailbox_full() && !self.network.is_ordered(from, to) {
                 return self.drop_at_receiver(key, LossReason::MailboxFull);
             }
+            if self.packets.has_streams() && self.is_on_closed_connection(key) {
+                return self.drop_at_receiver(key, LossReason::CutInFlight);
+            }
         }
 
         let Packet { number, kind, cause, content, .. } = self.packets.remove(key);

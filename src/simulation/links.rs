@@ -18,7 +18,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::trace::Fact;
 
-use crate::packets::PacketContent;
+use crate::packets::{Packet, PacketContent};
 use crate::world::fault::{HELLO, LinkChange};
 use crate::world::network::Envelope;
 use crate::world::network::effect::{Impairment, InFlight, LinkEffect};
@@ -103,6 +103,15 @@ impl Simulation {
             let cause = self.record(NO_CAUSE, Some(node), Fact::LinkDown { peer });
             self.deliver_input(node, cause, Input::Link(peer, LinkState::Down));
         }
+    }
+
+    /// Whether this packet is a message on a connection that its receiver has closed.
+    pub(super) fn is_on_closed_connection(&self, key: usize) -> bool {
+        let Packet { from, to, content, .. } = &self.packets[key];
+        matches!(content, PacketContent::Message(_))
+            && from != to
+            && self.network.is_ordered(*from, *to)
+            && !self.machines[to.0 as usize].connections.contains_key(&NodeId(from.0))
     }
 
     /// Whether both nodes run, and the link between them is open.
