@@ -13,7 +13,7 @@ use elara_base::node::context::Context;
 use elara_base::node::host::{
     Actions, AnyProcesses, DrawnAction, MessageTraits, Naming, Processes, RoleOf,
 };
-use elara_base::primitives::digest::Digest;
+use elara_base::primitives::digest::SizedDigest;
 use elara_base::primitives::ids::GroupId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::role::Role;
@@ -268,9 +268,9 @@ impl<N: Node, S, H> Nodes<N, S, H> {
     {
         // `H` is the message itself, unless `message_kind` was called. Then this digest is
         // replaced.
-        let mut traits = MessageTraits::with_digest(|message| Digest::of(cast::<H>(message)));
+        let mut traits = MessageTraits::with_digest(|message| SizedDigest::of(cast::<H>(message)));
         if let Some(part_of) = self.code.message_kind {
-            traits.digest = |message| Digest::of_debug(message);
+            traits.digest = |message| SizedDigest::of_debug(message);
             traits.naming = Naming::Part(part_of);
         }
         traits.size = self.code.message_size.unwrap_or(traits.size);

@@ -1,7 +1,7 @@
 //! Stops a run that would not end, or would fill the memory, and reports what kept it busy.
 //!
 //! The event loop compares one counter for each event, and calls [`Simulation::check_limits`] once
-//! in [`CHECK_INTERVAL`] events. The actions of nodes are tallied only while a run has used more
+//! in at most [`CHECK_INTERVAL`] events. The actions of nodes are tallied only while a run has used more
 //! than half of a limit, so other runs do not pay for it.
 //!
 //! Events and memory are counted, not measured, and in the same way with and without a trace. So
@@ -38,7 +38,7 @@ const NODE_EVENTS_PER_SECOND: u64 = 100_000;
 /// operation.
 const OPERATION_TIME_MIN: Duration = Duration::from_micros(10);
 
-/// The estimated size of an undelivered message, whatever its content, in bytes.
+/// The least estimated size of an undelivered message, in bytes.
 const MESSAGE_BYTES: u64 = 256;
 /// The estimated size of a queued event, in bytes.
 const EVENT_BYTES: u64 = 32;
@@ -217,6 +217,7 @@ impl Simulation {
         }
 
         let memory = self.estimated_memory();
+        let interval = self.check_interval();
         let budget = &mut self.budget;
         let events = budget.events;
         let pace = budget.pace.as_mut().map(|pace| {
@@ -252,11 +253,6 @@ impl Simulation {
             self.observer.set_tally(tally);
         }
 
-        let interval = if self.options.host.has_slow_events() {
-            PROGRAM_CHECK_INTERVAL
-        } else {
-            CHECK_INTERVAL
-        };
         budget.plan_check(interval);
         ControlFlow::Continue(())
     }
@@ -266,7 +262,20 @@ impl Simulation {
         let at_machines =
             self.machines.iter().map(|machine| machine.mailbox.len() + machine.pending.len());
         let messages = self.packets.len() + at_machines.sum::<usize>();
-        messages as u64 * MESSAGE_BYTES + self.queue.count() as u64 * EVENT_BYTES
+        let bytes = (messages as u64 * MESSAGE_BYTES).max(self.host.message_bytes());
+        bytes + self.queue.count() as u64 * EVENT_BYTES
+    }
+
+    /// The number of events until the next check. With large messages it is small, so that they
+    /// cannot grow far beyond the limit meanwhile.
+    fn check_interval(&self) -> u64 {
+        if self.options.host.has_slow_events() {
+            return PROGRAM_CHECK_INTERVAL;
+        }
+
+        let average = self.host.message_bytes() / (self.packets.len() as u64).max(1);
+        let affordable = self.budget.memory_max / 8 / average.max(1);
+        if average > MESSAGE_BYTES { affordable.clamp(1, CHECK_INTERVAL) } else { CHECK_INTERVAL }
     }
 
     /// Stops the run at a limit, and notes the most frequent recent actions, which show what kept

@@ -152,6 +152,9 @@ pub trait Host {
     /// The number of messages that the nodes have sent, by kind; empty if they are not counted.
     fn message_counts(&self) -> Vec<(&'static str, u64)>;
 
+    /// The estimated size of the content of all stored messages, in bytes.
+    fn message_bytes(&self) -> u64;
+
     /// Encodes a message as Ethernet frames: see [`Message::frames`].
     fn frames(&self, message: MessageKey, ends: [NodeId; 2]) -> Vec<Vec<u8>>;
 
@@ -341,6 +344,10 @@ impl<M: Clone + fmt::Debug> Host for NodeHost<M> {
 
     fn message_counts(&self) -> Vec<(&'static str, u64)> {
         self.messages.counts()
+    }
+
+    fn message_bytes(&self) -> u64 {
+        self.messages.bytes
     }
 
     fn frames(&self, message: MessageKey, ends: [NodeId; 2]) -> Vec<Vec<u8>> {

@@ -41,17 +41,7 @@ impl Digest {
     /// storing the text.
     #[must_use]
     pub fn of_debug(value: &dyn fmt::Debug) -> u64 {
-        struct Text(Digest);
-        impl Write for Text {
-            fn write_str(&mut self, part: &str) -> fmt::Result {
-                self.0.write(part.as_bytes());
-                Ok(())
-            }
-        }
-
-        let mut text = Text(Self::default());
-        write!(text, "{value:?}").expect("writing to a digest never fails");
-        text.0.value()
+        SizedDigest::of_debug(value).finish()
     }
 
     /// Mixes in one word with wyhash's multiply-and-fold. The rotated old state is mixed in too, so
@@ -71,6 +61,77 @@ impl Digest {
         value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         value ^ (value >> 31)
+    }
+}
+
+/// The digest of a value, and the bytes that went into it. They estimate its size in memory.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SizedDigest {
+    digest: Digest,
+    /// Each integer counts as its own size.
+    pub bytes: usize,
+}
+
+impl SizedDigest {
+    /// As [`Digest::of`].
+    #[must_use]
+    pub fn of<T: Hash + ?Sized>(value: &T) -> Self {
+        let mut digest = Self::default();
+        value.hash(&mut digest);
+        digest
+    }
+
+    /// As [`Digest::of_debug`].
+    #[must_use]
+    pub fn of_debug(value: &dyn fmt::Debug) -> Self {
+        let mut digest = Self::default();
+        write!(digest, "{value:?}").expect("writing to a digest never fails");
+        digest
+    }
+}
+
+impl Write for SizedDigest {
+    fn write_str(&mut self, part: &str) -> fmt::Result {
+        Hasher::write(self, part.as_bytes());
+        Ok(())
+    }
+}
+
+/// Passes each integer on to the digest, and counts its bytes.
+macro_rules! write_counted {
+    ($($method:ident: $integer:ty),*) => {$(
+        #[inline]
+        fn $method(&mut self, value: $integer) {
+            self.digest.$method(value);
+            self.bytes += size_of::<$integer>();
+        }
+    )*};
+}
+
+impl Hasher for SizedDigest {
+    #[inline]
+    fn finish(&self) -> u64 {
+        self.digest.value()
+    }
+
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) {
+        self.digest.write(bytes);
+        self.bytes += bytes.len();
+    }
+
+    write_counted!(write_u8: u8, write_u16: u16, write_u32: u32, write_u64: u64, write_u128: u128);
+    write_counted!(write_i8: i8, write_i16: i16, write_i32: i32, write_i64: i64, write_i128: i128);
+
+    // Their size must be the same on every platform.
+    #[inline]
+    fn write_usize(&mut self, value: usize) {
+        self.write_u64(value as u64);
+    }
+
+    #[inline]
+    fn write_isize(&mut self, value: isize) {
+        self.write_i64(value as i64);
     }
 }
 

@@ -1,6 +1,7 @@
 //! The messages in flight, and the functions that describe them to the event loop.
 
 use std::fmt::Debug;
+use std::hash::Hasher;
 use std::mem::{Discriminant, discriminant};
 
 use slab::Slab;
@@ -8,7 +9,7 @@ use slab::Slab;
 use crate::node::Message;
 use crate::node::host::{MessageHandle, MessageKey};
 use crate::node::variant::variant_of;
-use crate::primitives::digest::Digest;
+use crate::primitives::digest::SizedDigest;
 use crate::primitives::ids::NodeId;
 use crate::primitives::names::interned;
 
@@ -16,7 +17,7 @@ use crate::primitives::names::interned;
 /// of another crate.
 pub struct MessageTraits<M> {
     /// The digest of the content.
-    pub digest: fn(&M) -> u64,
+    pub digest: fn(&M) -> SizedDigest,
     /// The source of its kind.
     pub naming: Naming<M>,
     /// See [`Message::size`].
@@ -54,7 +55,7 @@ impl<M> Copy for Naming<M> {}
 impl<M> MessageTraits<M> {
     /// For messages that are named by their variants, and have the default size.
     #[must_use]
-    pub fn with_digest(digest: fn(&M) -> u64) -> Self {
+    pub fn with_digest(digest: fn(&M) -> SizedDigest) -> Self {
         Self {
             digest,
             naming: Naming::Variant,
@@ -70,7 +71,7 @@ impl<M> MessageTraits<M> {
         M: Message,
     {
         Self {
-            digest: Digest::of,
+            digest: SizedDigest::of,
             naming: Naming::Stated(M::kind),
             size: M::size,
             refusal: M::refusal,
@@ -92,11 +93,15 @@ pub(super) struct StoredMessage<M> {
     content: M,
     /// Its kind, if that was computed when it was sent.
     kind: Option<&'static str>,
+    /// Its estimated size in memory.
+    bytes: u32,
 }
 
 /// The messages that have been sent, and have neither arrived nor been lost.
 pub struct MessageStore<M> {
     pub(super) by_key: Slab<StoredMessage<M>>,
+    /// Their estimated size in memory.
+    pub(super) bytes: u64,
     traits: MessageTraits<M>,
     sent: Vec<SentCount<M>>,
     /// Whether the variant alone decides the kind. Only two different variants prove that `M` is
@@ -106,7 +111,13 @@ pub struct MessageStore<M> {
 
 impl<M: Debug> MessageStore<M> {
     pub(super) fn new(traits: MessageTraits<M>) -> Self {
-        Self { by_key: Slab::default(), traits, sent: Vec::new(), is_named_by_variant: false }
+        Self {
+            by_key: Slab::default(),
+            bytes: 0,
+            traits,
+            sent: Vec::new(),
+            is_named_by_variant: false,
+        }
     }
 
     /// Stores a new message, and returns the event loop's handle for it. It also counts the message
@@ -118,10 +129,12 @@ impl<M: Debug> MessageStore<M> {
             Naming::Stated(_) => None,
         };
 
+        let digest = (self.traits.digest)(&message);
+        let bytes = digest.bytes.min(u32::MAX as usize) as u32;
         MessageHandle {
-            digest: (self.traits.digest)(&message),
+            digest: digest.finish(),
             size: (self.traits.size)(&message).clamp(1, u32::MAX as usize) as u32,
-            message: self.insert(StoredMessage { content: message, kind }),
+            message: self.insert(StoredMessage { content: message, kind, bytes }),
         }
     }
 
@@ -135,13 +148,16 @@ impl<M: Debug> MessageStore<M> {
 
     #[inline]
     fn insert(&mut self, message: StoredMessage<M>) -> MessageKey {
+        self.bytes += u64::from(message.bytes);
         let key = self.by_key.insert(message);
         MessageKey::try_from(key).expect("fewer than 2^32 messages at a time")
     }
 
     #[inline]
     pub(super) fn remove(&mut self, key: MessageKey) -> M {
-        self.by_key.remove(key as usize).content
+        let message = self.by_key.remove(key as usize);
+        self.bytes -= u64::from(message.bytes);
+        message.content
     }
 
     pub(super) fn get(&self, key: MessageKey) -> &M {
@@ -150,7 +166,7 @@ impl<M: Debug> MessageStore<M> {
 
     /// The name of a message's type, such as `append-entries`.
     pub(super) fn kind(&self, key: MessageKey) -> &'static str {
-        let StoredMessage { content, kind } = &self.by_key[key as usize];
+        let StoredMessage { content, kind, .. } = &self.by_key[key as usize];
         kind.unwrap_or_else(|| self.compute_kind(content))
     }
 
