@@ -305,6 +305,7 @@ impl<N: Node, S, H> Nodes<N, S, H> {
             let mut processes = Processes::new(move |node| factory(&config(node)));
             processes.role_of = role_of;
             processes.group = group;
+            processes.timer_counts = Some(Vec::new());
             processes.twins = Some(system.twins().clone()).filter(|all| !all.originals.is_empty());
 
             if !actions.is_empty() {

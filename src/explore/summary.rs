@@ -39,7 +39,7 @@ pub struct SweepReport {
     /// A sentence for each setting that has ruled out a kind of search.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub searches_off: Vec<String>,
-    /// A sentence for each common kind of fault that the cluster does not claim to survive.
+    /// A sentence for each part of a user's cluster that the scenario cannot test.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub not_tested: Vec<String>,
@@ -266,14 +266,15 @@ impl SweepReport {
             && self.not_deterministic.is_empty()
     }
 
-    /// The reasons for unknown verdicts that occurred in more runs than is tolerated. Any one of
-    /// them keeps the sweep from passing.
+    /// The reasons for unknown verdicts that occurred in more runs than is tolerated; all of them
+    /// if a whole search is unknown. Any one keeps the sweep from passing.
     #[doc(hidden)]
     pub fn untolerated_unknowns(&self) -> impl Iterator<Item = (&String, &UnknownReason)> {
         let decided = self.ok + self.violations;
-        self.unknown_because
-            .iter()
-            .filter(move |(_, reason)| !reason.tolerance.accepts(reason.runs, decided))
+        let lacks_search = self.exposure.unknown_search().is_some();
+        self.unknown_because.iter().filter(move |(_, reason)| {
+            lacks_search || !reason.tolerance.accepts(reason.runs, decided)
+        })
     }
 
     /// Counts a run of the range.
@@ -296,7 +297,7 @@ impl SweepReport {
                 .or_insert_with(|| MetricDistribution::new(measured.unit))
                 .add(measured);
         }
-        self.exposure.add(&run.exposure);
+        self.exposure.add_run(run);
         self.events += run.events;
         self.virtual_ns += run.virtual_ns;
 

@@ -166,7 +166,11 @@ fn expect_ok_until(
     assert!(runs > 0, "no run of {name} has ended in time, so the test has tested nothing");
     if let Some((text, reason)) = report.untolerated_unknowns().next() {
         let UnknownReason { runs: unknown, first_seed: seed, .. } = reason;
-        panic!("{unknown} of {runs} runs of {name} are unknown, with seed {seed} first: {text}");
+        let whole = report.exposure.unknown_search().map(|clause| format!("{clause}; "));
+        let whole = whole.unwrap_or_default();
+        panic!(
+            "{whole}{unknown} of {runs} runs of {name} are unknown, with seed {seed} first: {text}"
+        );
     }
 
     let is_unreached = |name: &&str| report.checkers.get(*name).is_some_and(|runs| runs.held == 0);

@@ -181,6 +181,10 @@ impl Drop for Cases {
     fn drop(&mut self) {
         let tally = self.0.tally();
         if tally.passed >= tally.required && !thread::panicking() {
+            if let Some(clause) = tally.exposure.unknown_search() {
+                panic!("{clause}; {}", tally.first_rejection.as_deref().unwrap_or_default());
+            }
+
             let unreached = tally.reached.iter().filter(|(_, is_reached)| !**is_reached);
             expect_reached(&unreached.map(|(name, _)| *name).collect::<Vec<_>>(), tally.passed);
             if tally.passed > 0 {
@@ -252,6 +256,7 @@ impl Case {
         let run = check_case(system, &scenario, self.budget).map_err(TestCaseError::fail)?;
 
         let mut tally = self.shared.tally();
+        tally.exposure.add_run(&run);
         if run.verdict == RunVerdict::Unknown {
             tally.unknown += u64::from(run.tolerance == Tolerance::Minority);
             if !run.tolerance.accepts(tally.unknown, tally.passed + ASSUMED_PASSES) {
@@ -269,7 +274,6 @@ impl Case {
         }
 
         tally.passed += 1;
-        tally.exposure.add(&run.exposure);
         if tally.passed == 1 {
             tally.not_tested = not_tested(&scenario);
             tally.name = scenario.name;

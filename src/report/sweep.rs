@@ -377,7 +377,8 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
         (TextColor::Yellow, "unknown, because of a remembered seed".to_owned())
     } else if !sweep.as_expected() {
         let unknown = with_thousands_separators(sweep.unknown);
-        (TextColor::Yellow, format!("unknown: {unknown} of {total} runs were not fully checked"))
+        let part = format!("{unknown} of {total} runs were not fully checked");
+        (TextColor::Yellow, format!("unknown: {}", sweep.exposure.unknown_search().unwrap_or(part)))
     } else if !sweep.without.is_empty()
         && sweep.violations == 0
         && sweep.known.is_empty()

@@ -1,12 +1,15 @@
-//! The faults that a system was exposed to in some runs. They show how much an *ok* proves.
+//! The account of what some runs have tested, for tests and sweeps. It shows how much an *ok* proves.
+//!
+//! Each count is 0 for something that the cluster declares or sets, but that has not happened. Of
+//! an unknown run, only its searches are counted.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use elara_base::node::variant::variant_of;
 use elara_base::primitives::sorted::SortedMap;
-use elara_base::system::{OptionKind, OptionValue};
-use elara_base::trace::FaultKind;
+use elara_base::system::{Description, OptionKind, OptionValue};
+use elara_base::trace::{FaultKind, Health};
 use elara_base::words::{count_of, join_list, with_thousands_separators};
 use elara_scenario::Scenario;
 use elara_simulation::outcome::{FaultOrigin, Outcome};
@@ -14,10 +17,14 @@ use elara_simulation::steps::plan::Step;
 use elara_simulation::world::fault::ConcreteFault;
 use serde::{Deserialize, Serialize};
 
-use crate::report::Overview;
+use crate::report::{Overview, RunReport, RunVerdict};
 
 /// The name under which the steps `stall` are counted among the faults.
 const STALL: &str = "stall";
+
+/// A search has tested nothing if at least this many of its runs are unknown, and no other exists.
+/// Fewer may all be unknown by chance.
+const UNKNOWN_SEARCH_MIN: u64 = 8;
 
 /// A kind of search that a swarm makes. A run may belong to several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -33,9 +40,25 @@ pub enum Search {
     BadNetwork,
     /// The recovery phase heals only the nodes that the system needs.
     LostNodes,
+    /// It also leaves cuts around them.
+    LastingCuts,
 }
 
-/// The faults of a run or a sweep, and how much they mattered.
+impl Search {
+    /// The words for its runs, or for what only they test.
+    const fn noun(self) -> &'static str {
+        match self {
+            Self::Stepped => "runs in a chosen order of steps",
+            Self::Walk => "random walks",
+            Self::Timed => "runs with timed faults",
+            Self::BadNetwork => "runs on a bad network",
+            Self::LostNodes => "nodes that are lost for good",
+            Self::LastingCuts => "lasting cuts",
+        }
+    }
+}
+
+/// The searches, faults and inputs of a run or a sweep, and how much they mattered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Exposure {
@@ -56,6 +79,15 @@ pub struct Exposure {
     /// The number of runs of each kind of search.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub searches: BTreeMap<Search, u64>,
+    /// The number of unknown runs of each kind of search. `searches` does not have them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unknown_searches: BTreeMap<Search, u64>,
+    /// How often each kind of timer of a user's Rust nodes has fired.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub timers: BTreeMap<String, u64>,
+    /// The number of runs that have judged each `always` and `eventually`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub invariants: BTreeMap<String, u64>,
     /// The number of messages of each kind that a user's Rust nodes have sent.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub messages: BTreeMap<String, u64>,
@@ -122,6 +154,11 @@ impl Exposure {
             searches.insert(Search::LostNodes, 1);
         }
 
+        let mut timers = BTreeMap::new();
+        for &(kind, count) in &outcome.timer_counts {
+            *timers.entry(kind.to_owned()).or_default() += count;
+        }
+
         let mut messages = BTreeMap::new();
         for &(kind, count) in &outcome.message_counts {
             *messages.entry(kind.to_owned()).or_default() += count;
@@ -139,6 +176,7 @@ impl Exposure {
         let mut exposure = Self {
             faults,
             searches,
+            timers,
             messages,
             actions,
             leader_changes: can_fail_over.then_some(leader_changes),
@@ -151,23 +189,20 @@ impl Exposure {
         };
         if scenario.system.description.is_built_by_user() {
             exposure.add_user_cluster_counts(scenario, outcome);
+            exposure.add_declared_inputs(&scenario.system.description, &overview.health);
         }
         exposure
     }
 
     /// Counts the settings, the operations and the coverage points of one run of a user's cluster.
     fn add_user_cluster_counts(&mut self, scenario: &Scenario, outcome: &Outcome) {
-        let is_choice = |name: &str| {
-            let mut declared = scenario.system.description.options.iter();
-            declared
-                .any(|option| option.name == name && matches!(option.kind, OptionKind::Choice(_)))
-        };
-        for (name, value) in &scenario.system.options {
-            if let OptionValue::Word(word) = value
-                && is_choice(name)
-            {
-                self.settings.insert(name.clone(), [((*word).to_owned(), 1)].into());
-            }
+        for option in &scenario.system.description.options {
+            let OptionKind::Choice(words) = option.kind else { continue };
+            let drawn = scenario.system.options.iter().find(|(name, _)| name == option.name);
+            let count =
+                |word| u64::from(drawn.is_some_and(|(_, drawn)| *drawn == OptionValue::Word(word)));
+            let counts = words.iter().map(|&word| (word.to_owned(), count(word)));
+            self.settings.insert(option.name.to_owned(), counts.collect());
         }
 
         let counts = outcome.operations;
@@ -181,6 +216,45 @@ impl Exposure {
         for (point, count) in &outcome.coverage {
             self.coverage.insert((*point).to_owned(), *count);
         }
+    }
+
+    /// Adds the inputs that a user's cluster declares, so that those which never happen are known.
+    fn add_declared_inputs(&mut self, system: &Description, health: &Health) {
+        if system.has_actions() && self.actions.is_empty() {
+            self.actions.insert(String::new(), 0);
+        }
+        if system.tolerates_losses() {
+            *self.searches.entry(Search::LostNodes).or_default() |=
+                u64::from(health.core().is_some());
+        }
+        if system.survives_lasting_cuts {
+            let cuts = health.recovery_since().and_then(|since| health.severed(since));
+            self.searches.insert(Search::LastingCuts, u64::from(cuts.is_some()));
+        }
+    }
+
+    /// Adds a run of a test or a sweep. No fault of an unknown run counts as survived.
+    pub fn add_run(&mut self, run: &RunReport) {
+        if run.verdict != RunVerdict::Unknown {
+            return self.add(&run.exposure);
+        }
+
+        let searches = run.exposure.searches.iter().filter(|(_, runs)| **runs > 0);
+        for (search, runs) in searches {
+            *self.unknown_searches.entry(*search).or_default() += runs;
+        }
+    }
+
+    /// A clause about the main search of which every run was unknown, if there is one. A test or a
+    /// sweep then fails.
+    #[must_use]
+    pub fn unknown_search(&self) -> Option<String> {
+        [Search::Stepped, Search::Timed].into_iter().find_map(|search| {
+            let unknown = *self.unknown_searches.get(&search)?;
+            let has_tested_nothing =
+                unknown >= UNKNOWN_SEARCH_MIN && !self.searches.contains_key(&search);
+            has_tested_nothing.then(|| format!("all {unknown} {} are unknown", search.noun()))
+        })
     }
 
     /// Whether there were faults and a leader, but never another one.
@@ -208,6 +282,9 @@ impl Exposure {
     pub fn add(&mut self, other: &Self) {
         add_counts(&mut self.faults, &other.faults);
         add_counts(&mut self.searches, &other.searches);
+        add_counts(&mut self.unknown_searches, &other.unknown_searches);
+        add_counts(&mut self.timers, &other.timers);
+        add_counts(&mut self.invariants, &other.invariants);
         add_counts(&mut self.messages, &other.messages);
         add_counts(&mut self.actions, &other.actions);
         add_counts(&mut self.operations, &other.operations);
@@ -246,13 +323,47 @@ impl Exposure {
             ("Reached", by_frequency(&self.coverage)),
         ];
         lines.extend(off.iter().map(|sentence| ("Not tested", sentence.clone())));
+        lines.push(("Not tested", self.never_happened(off)));
         lines.retain(|(_, text)| !text.is_empty());
         lines
     }
 
+    /// A sentence about all that is declared or set, but that no run with a verdict has had. It
+    /// leaves out what the sentences `off` name already. Empty if nothing remains.
+    fn never_happened(&self, off: &[String]) -> String {
+        let mut missing = Vec::new();
+        for search in self.unknown_searches.keys().chain(self.searches.keys()) {
+            let noun = search.noun().to_owned();
+            if self.searches.get(search).is_none_or(|runs| *runs == 0) && !missing.contains(&noun) {
+                missing.push(noun);
+            }
+        }
+        if !self.actions.is_empty() && self.actions.values().all(|count| *count == 0) {
+            missing.push("actions".to_owned());
+        }
+        missing.retain(|noun| !off.iter().any(|sentence| sentence.contains(noun)));
+
+        for (name, words) in &self.settings {
+            missing.extend(never_counted(words).map(|word| format!("`{name}` {word}")));
+        }
+        missing.extend(never_counted(&self.timers).map(|kind| match kind {
+            "" => "the nodes' timer".to_owned(),
+            _ => format!("the timer `{kind}`"),
+        }));
+        missing
+            .extend(never_counted(&self.invariants).map(|name| format!("the invariant `{name}`")));
+
+        if missing.is_empty() {
+            return String::new();
+        }
+        format!("{}: in no run with a verdict", join_list(missing))
+    }
+
     /// Describes the numbers of stepped and timed runs. The other searches are subsets of those.
     fn searches_in_words(&self) -> String {
-        let runs = |search| self.searches.get(&search).map(|runs| count_of(*runs, "run"));
+        let runs = |search| {
+            self.searches.get(&search).filter(|runs| **runs > 0).map(|runs| count_of(*runs, "run"))
+        };
 
         let part = |search, words: &str| match self.searches.get(&search) {
             Some(runs) => format!(" ({} of them {words})", with_thousands_separators(*runs)),
@@ -276,6 +387,12 @@ impl Exposure {
         }
         if let Some(lost) = runs(Search::LostNodes) {
             clauses.push(format!("in {lost}, nodes could stay down for good"));
+        }
+
+        let main = [Search::Stepped, Search::Timed];
+        let unknown: u64 = main.iter().filter_map(|search| self.unknown_searches.get(search)).sum();
+        if unknown > 0 {
+            clauses.push(format!("besides, {}", count_of(unknown, "unknown run")));
         }
         clauses.join("; ")
     }
@@ -347,11 +464,15 @@ impl Exposure {
 
 /// A list such as `1,204 append, 3 snapshot`, with the rarest kind last.
 fn by_frequency(counts: &BTreeMap<String, u64>) -> String {
-    let mut kinds: Vec<_> = counts.iter().collect();
+    let mut kinds: Vec<_> = counts.iter().filter(|(_, count)| **count > 0).collect();
     kinds.sort_by_key(|(_, count)| Reverse(**count));
     let phrase =
         |(kind, count): (&String, &u64)| format!("{} {kind}", with_thousands_separators(*count));
     kinds.into_iter().map(phrase).collect::<Vec<_>>().join(", ")
+}
+
+fn never_counted(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = &str> {
+    counts.iter().filter(|(_, count)| **count == 0).map(|(name, _)| name.as_str())
 }
 
 fn add_counts<K: Clone + Ord>(sum: &mut BTreeMap<K, u64>, counts: &BTreeMap<K, u64>) {

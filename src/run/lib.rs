@@ -46,6 +46,7 @@ use elara_base::trace::Endpoint;
 use elara_base::words::Words;
 use elara_checkers::PANIC;
 use elara_checkers::registry::DURABILITY;
+use elara_checkers::{Property, When};
 use elara_scenario::expectations::Expectation;
 use elara_scenario::{Scenario, ScenarioError};
 use elara_simulation::Simulation;
@@ -212,8 +213,21 @@ pub fn run_valid(
         return Err(RunError::new(format!("{problem}. {fix}")));
     }
 
+    count_invariants(system, &mut report);
     report.metrics.lost_writes = lost_writes(&report);
     Ok(RunReport { inputs: host.inputs, usage: host.usage, ..report })
+}
+
+/// Notes which of the system's `always` and `eventually` the run has judged.
+fn count_invariants(system: &dyn System, run: &mut RunReport) {
+    for invariant in system.invariants() {
+        let Property { name, when, .. } = invariant.property;
+        let is_judged = run.held.iter().any(|held| held == name)
+            || run.violations.iter().any(|found| found.checker == name);
+        if when != When::Sometimes {
+            run.exposure.invariants.insert(name.to_owned(), is_judged.into());
+        }
+    }
 }
 
 /// Whether a simulation goes on. After an error of the real machine, that would be wasted.

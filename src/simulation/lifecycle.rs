@@ -250,6 +250,7 @@ impl Simulation {
         let unfinished_reads =
             self.clients.iter().map(|slot| slot.client.unfinished_reads() as u64).sum();
         let message_counts = self.host.message_counts();
+        let timer_counts = self.host.timer_counts();
         self.drop_nodes();
         // Clients with a fixed rate report the operations that were due but never invoked.
         self.end_schedules();
@@ -266,6 +267,7 @@ impl Simulation {
             power_losses: self.faults.power_losses,
             waiting,
             message_counts,
+            timer_counts,
             ..observed
         };
         self.recovery.suggest_repair(&mut outcome);

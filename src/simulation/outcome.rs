@@ -28,6 +28,8 @@ use crate::world::network::NetworkStatistics;
 pub struct Outcome {
     /// The number of messages that a user's nodes have sent, by kind. A kind may occur twice.
     pub message_counts: Vec<(&'static str, u64)>,
+    /// The kinds of timers that a user's Rust nodes have set, and how often each has fired.
+    pub timer_counts: Vec<(&'static str, u64)>,
     /// The violations in the order in which they were found, each with its property.
     pub violations: Vec<(Property, Violation)>,
     /// How many of them were found while the run was under way. The checkers found the others at

@@ -20,7 +20,7 @@ use crate::node::context::Machine;
 use crate::node::disk::{DiskError, DiskTicket};
 pub use crate::node::host::actions::{Actions, DrawnAction};
 pub use crate::node::host::messages::{MessageStore, MessageTraits, Naming};
-pub use crate::node::host::processes::{AnyProcesses, Processes, RoleOf};
+pub use crate::node::host::processes::{AnyProcesses, Processes, RoleOf, TimerCount};
 use crate::node::intervention::InterventionOrder;
 use crate::node::kernel::{KernelHooks, Orphan};
 use crate::node::timers::{TimerKey, Timers};
@@ -151,6 +151,9 @@ pub trait Host {
 
     /// The number of messages that the nodes have sent, by kind; empty if they are not counted.
     fn message_counts(&self) -> Vec<(&'static str, u64)>;
+
+    /// The kinds of timers that a user's Rust nodes have set. A kind may occur several times.
+    fn timer_counts(&self) -> Vec<TimerCount>;
 
     /// The estimated size of the content of all stored messages, in bytes.
     fn message_bytes(&self) -> u64;
@@ -344,6 +347,10 @@ impl<M: Clone + fmt::Debug> Host for NodeHost<M> {
 
     fn message_counts(&self) -> Vec<(&'static str, u64)> {
         self.messages.counts()
+    }
+
+    fn timer_counts(&self) -> Vec<TimerCount> {
+        self.kinds.iter().flat_map(|kind| kind.timer_counts()).copied().collect()
     }
 
     fn message_bytes(&self) -> u64 {

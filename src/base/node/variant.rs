@@ -7,7 +7,7 @@ use std::fmt::{self, Write};
 const NAME_BYTES_MAX: usize = 64;
 
 /// A variant's name in `Debug` text, and in kebab-case.
-type VariantName = (Box<[u8]>, &'static str);
+type VariantName = (&'static str, &'static str);
 
 thread_local! {
     /// A cache of the names. They are leaked, but an enum has few.
@@ -18,6 +18,16 @@ thread_local! {
 /// `None` if the text does not begin with a capital letter. It is called for each message, so it
 /// allocates only for new names.
 pub fn variant_of(value: &impl fmt::Debug) -> Option<&'static str> {
+    names_of(value).map(|(_, kebab)| kebab)
+}
+
+/// The name by which a kind of timer is counted: its variant as it is written, such as `CleanUp`.
+/// It is empty for timers that are no variants, such as numbers.
+pub fn timer_kind(timer: &impl fmt::Debug) -> &'static str {
+    names_of(timer).map_or("", |(written, _)| written)
+}
+
+fn names_of(value: &dyn fmt::Debug) -> Option<VariantName> {
     let mut name = NameWriter { text: [0; NAME_BYTES_MAX], length: 0 };
     // The write fails at the end of the name, so that the variant's fields are not formatted.
     let _ = write!(name, "{value:?}");
@@ -27,13 +37,14 @@ pub fn variant_of(value: &impl fmt::Debug) -> Option<&'static str> {
     }
 
     NAMES.with_borrow_mut(|names| {
-        if let Some((_, kebab)) = names.iter().find(|(other, _)| **other == *name) {
-            return Some(*kebab);
+        if let Some(known) = names.iter().find(|(other, _)| other.as_bytes() == name) {
+            return Some(*known);
         }
 
-        let kebab: &'static str = kebab_case(name).leak();
-        names.push((name.into(), kebab));
-        Some(kebab)
+        let written = String::from_utf8_lossy(name).into_owned();
+        let both: VariantName = (written.leak(), kebab_case(name).leak());
+        names.push(both);
+        Some(both)
     })
 }
 

@@ -2,7 +2,7 @@
 //! it lacks. A test and a sweep print them as "Not tested".
 
 use elara_base::system::survived::{Fault, INJECTED, swarm_kinds};
-use elara_base::system::{DefaultClients, SessionSupport, SwarmKind};
+use elara_base::system::{DefaultClients, OptionKind, SessionSupport, SwarmKind};
 use elara_base::trace::FaultKind;
 use elara_base::words::join_list;
 use elara_scenario::expectations::Checks;
@@ -35,7 +35,7 @@ pub fn not_tested(scenario: &Scenario) -> Vec<String> {
         Nemesis::Swarm(entries) => left_out_by_swarm(scenario, entries),
         Nemesis::Generators(_) => Vec::from_iter(drawn_only_by_swarms(scenario)),
     };
-    sentences.extend(settings_of_steps(scenario));
+    sentences.extend(limits_of_steps(scenario));
     sentences.extend(missing_clients(scenario));
     sentences.extend(unjudged_answers(scenario));
     sentences.extend(missing_changes(scenario));
@@ -95,12 +95,18 @@ fn not_survived(scenario: &Scenario) -> Vec<String> {
         }
     }
 
+    // Cuts last only around nodes that are lost.
+    let has_cuts = system.survives_fault(Fault::Partition) && can_lose_nodes(scenario);
+    if has_cuts && !system.survives_lasting_cuts {
+        nouns.push("lasting cuts".to_owned());
+        variants.push("Fault::LastingCut".to_owned());
+    }
+
     let mut sentences = Vec::new();
     if !nouns.is_empty() {
         sentences.push(format!("{}: add `.survives([{}])`", join_list(nouns), variants.join(", ")));
     }
 
-    // Cuts last only around nodes that are lost.
     let cuts = if system.survives_lasting_cuts { ", and lasting cuts" } else { "" };
     let nodes = scenario.cluster.members().len();
     if system.tolerates_losses() && !can_lose_nodes(scenario) {
@@ -180,13 +186,15 @@ fn smaller_clusters(scenario: &Scenario) -> Option<String> {
     can_be_smaller.then(|| format!("fewer than {} nodes", scenario.cluster.members().len()))
 }
 
-/// The sentence about the settings that keep their defaults, because the scenario lists its steps.
-fn settings_of_steps(scenario: &Scenario) -> Option<String> {
+/// The sentence about the limits that keep their maximum, because the scenario lists its steps.
+fn limits_of_steps(scenario: &Scenario) -> Option<String> {
     scenario.steps.as_ref()?;
-    let names: Vec<String> =
-        settings::unstated(scenario).iter().map(|option| format!("`{}`", option.name)).collect();
+    let mut limits = settings::unstated(scenario);
+    limits.retain(|option| matches!(option.kind, OptionKind::Limit(_)));
+
+    let names: Vec<String> = limits.iter().map(|option| format!("`{}`", option.name)).collect();
     (!names.is_empty())
-        .then(|| format!("other values of {}: listed steps keep the defaults", join_list(names)))
+        .then(|| format!("lower values of {}: listed steps keep the maximum", join_list(names)))
 }
 
 /// The sentence about the statements on clients, if the scenario has none or other ones.

@@ -9,11 +9,13 @@ use std::time::Duration;
 
 use elara::checker::{Checker, Event, Instant, Interest, Property, Verdict, Violation, When};
 use elara::claim::Role;
+use elara::explore::{Seeds, SweepOptions};
 use elara::node::{Context, LinkState, Machine, Node, NodeConfig, NodeId, Reply, Request};
 use elara::run::{RunOptions, RunReport, run_on};
 use elara::scenario::Scenario;
 use elara::system::{AtMost, Fault, System};
 use elara::{Cluster, Nodes, workload};
+use elara_explore::sweep::{SweepObserver, search};
 use elara_tokio::claims::cover;
 use elara_tokio::{Value, service};
 
@@ -540,10 +542,22 @@ fn rows() -> Vec<Row> {
     parts.into_iter().flat_map(|rows| rows()).collect()
 }
 
+/// The lines "Not tested" of a test.
+fn not_tested(system: &dyn System, scenario: &Scenario) -> String {
+    let options = SweepOptions { seeds: Seeds { from: 1, to: SEEDS }, ..SweepOptions::default() };
+    let mut observer = SweepObserver { stop: &|| None, ended: &mut |_| {} };
+    let report = search(system, scenario, &options, &mut observer).report;
+
+    let mut lines = report.exposure.summary(&report.not_tested);
+    lines.retain(|(label, _)| *label == "Not tested");
+    lines.into_iter().map(|(_, text)| text + "\n").collect()
+}
+
 /// The fault of a row in one form of scenario, if it has one.
 fn problem(row: &Row, system: &dyn System, form: Form) -> Option<String> {
     let scenario = form.scenario(system);
-    let not_tested = elara_run::not_tested(&scenario).join("\n");
+    let not_tested =
+        if row.excuse.is_some() { not_tested(system, &scenario) } else { String::new() };
     let is_excused = row.excuse.is_some_and(|words| not_tested.contains(words));
 
     let problem = match (row.effect.is_seen(system, &scenario), is_excused) {

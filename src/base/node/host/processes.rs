@@ -11,6 +11,7 @@ use crate::node::host::actions::Actions;
 use crate::node::host::messages::MessageStore;
 use crate::node::kernel::{KernelHooks, Orphan};
 use crate::node::timers::{TimerKey, Timers};
+use crate::node::variant::timer_kind;
 use crate::node::{Detached, Node, Symptoms};
 use crate::primitives::digest::Digest;
 use crate::primitives::ids::{Generation, GroupId, NodeId, Twins};
@@ -20,6 +21,9 @@ use crate::primitives::time::LocalTime;
 
 /// Reads the generation and the role of a node from its state.
 pub type RoleOf<N> = fn(&N) -> (u64, Role);
+
+/// A [kind](timer_kind) of timer that was set, and how often it has fired.
+pub type TimerCount = (&'static str, u64);
 
 /// The processes of one kind of node, of which only the type of the messages is known.
 ///
@@ -44,6 +48,7 @@ pub trait AnyProcesses<M> {
     fn waits_for(&self, node: NodeId) -> String;
     fn symptoms(&self, node: NodeId, now: LocalTime) -> Option<Symptoms>;
     fn detach(&mut self, node: NodeId) -> Option<Detached>;
+    fn timer_counts(&self) -> &[TimerCount];
     fn clear(&mut self);
     fn describe_timer(&self, node: NodeId, key: TimerKey, text: &mut dyn fmt::Write)
     -> fmt::Result;
@@ -57,6 +62,8 @@ pub struct Processes<N: Node> {
     pub group: GroupId,
     /// The twins of the whole cluster, if it has any.
     pub twins: Option<Twins>,
+    /// The kinds of timers so far; `None` if they are not counted.
+    pub timer_counts: Option<Vec<TimerCount>>,
     actions: Option<RefCell<Actions<N>>>,
     kernel: Option<KernelAccess<N>>,
     factory: Box<dyn Fn(NodeId) -> N>,
@@ -89,6 +96,7 @@ impl<N: Node> Processes<N> {
             role_of: None,
             group: GroupId(0),
             twins: None,
+            timer_counts: None,
             actions: None,
             kernel: None,
             factory: Box::new(factory),
@@ -154,7 +162,8 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         timers: &mut Timers,
         messages: &mut MessageStore<N::Message>,
     ) {
-        let Self { by_node, outbox, role_of, kernel, actions, twins, group, .. } = self;
+        let Self { by_node, outbox, role_of, kernel, actions, twins, group, timer_counts, .. } =
+            self;
         let machine_id = machine.node;
 
         // A twin is a second machine with the id of another node, to imitate a Byzantine node. It
@@ -177,7 +186,12 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         match input {
             Input::Start => node.on_start(&mut context),
             Input::Message(from, key) => node.on_message(from, messages.remove(key), &mut context),
-            Input::Timer(key) => node.on_timer(process.timers.timer(key), &mut context),
+            Input::Timer(key) => {
+                if let Some(counts) = timer_counts {
+                    counts[process.timers.kinds[key as usize]].1 += 1;
+                }
+                node.on_timer(process.timers.timer(key), &mut context);
+            }
             Input::Request(request) => node.on_request(*request, &mut context),
             Input::Invocation(server, request) => match kernel {
                 Some(kernel) => {
@@ -220,11 +234,11 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         });
         drain_each(&mut outbox.timers, |(timer, update)| match update {
             TimerUpdate::Set(deadline) => {
-                let key = process.timers.key(timer, timers);
+                let key = process.timers.key(timer, timers, timer_counts);
                 timers.set(key, deadline);
             }
             TimerUpdate::Defer(earliest) => {
-                let key = process.timers.key(timer, timers);
+                let key = process.timers.key(timer, timers, timer_counts);
                 timers.defer(key, earliest);
             }
             TimerUpdate::Cancel => {
@@ -268,6 +282,10 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         self.kernel_of(node)?.detach()
     }
 
+    fn timer_counts(&self) -> &[TimerCount] {
+        self.timer_counts.as_deref().unwrap_or_default()
+    }
+
     /// Drops the messages of a handler that has panicked. It pops them one at a time, because
     /// dropping one may panic too.
     fn clear(&mut self) {
@@ -301,15 +319,17 @@ struct TimerKeys<T> {
     keys: Vec<(T, TimerKey)>,
     /// The timer of each key.
     timers: Vec<T>,
+    /// The position of each key's kind among the counts, if timers are counted.
+    kinds: Vec<usize>,
 }
 
 impl<T> Default for TimerKeys<T> {
     fn default() -> Self {
-        Self { keys: Vec::new(), timers: Vec::new() }
+        Self { keys: Vec::new(), timers: Vec::new(), kinds: Vec::new() }
     }
 }
 
-impl<T: Copy + Ord + std::hash::Hash> TimerKeys<T> {
+impl<T: Copy + Ord + std::hash::Hash + fmt::Debug> TimerKeys<T> {
     fn timer(&self, key: TimerKey) -> T {
         self.timers[key as usize]
     }
@@ -322,7 +342,12 @@ impl<T: Copy + Ord + std::hash::Hash> TimerKeys<T> {
 
     /// The small number by which the event loop knows this timer. A timer without one gets a new
     /// key, which may be the freed key of an idle timer.
-    fn key(&mut self, timer: T, timers: &mut Timers) -> TimerKey {
+    fn key(
+        &mut self,
+        timer: T,
+        timers: &mut Timers,
+        counts: &mut Option<Vec<TimerCount>>,
+    ) -> TimerKey {
         if let Some(key) = self.find(timer) {
             return key;
         }
@@ -342,6 +367,19 @@ impl<T: Copy + Ord + std::hash::Hash> TimerKeys<T> {
         } else {
             self.timers[key as usize] = timer;
         }
+
+        if let Some(counts) = counts {
+            self.kinds.resize(self.timers.len(), 0);
+            self.kinds[key as usize] = position_of(timer_kind(&timer), counts);
+        }
         key
     }
+}
+
+/// The position of a kind of timer among the counts. A new kind is added.
+fn position_of(kind: &'static str, counts: &mut Vec<TimerCount>) -> usize {
+    counts.iter().position(|(known, _)| *known == kind).unwrap_or_else(|| {
+        counts.push((kind, 0));
+        counts.len() - 1
+    })
 }
