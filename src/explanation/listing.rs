@@ -147,9 +147,7 @@ impl<'a> Listing<'a> {
         let mut effects = describe_effects(changes, events.iter().filter(is_effect), self.renderer);
         let source = self.add_findings(position, &mut effects);
 
-        let at = main
-            .or_else(|| self.trace_before(position).last())
-            .map_or(Instant::ZERO, |event| event.at);
+        let at = main.map_or(self.steps[position].at, |event| event.at);
         let mut listed = ExplanationStep::listed(at, source, self.action(position, main), effects);
         listed.node = step.node();
         listed.last_event = self.trace_before(position + 1).last().map_or(0, |event| event.number);

@@ -217,6 +217,9 @@ fn read_option(json: &Json, kind: OptionKind, cluster: &Topology) -> Decoded<Opt
         OptionKind::Limit(_) => OptionValue::Count(count(1..=u64::MAX)(json)?),
         OptionKind::Size(_) => OptionValue::Size(size(json)?),
         OptionKind::OneOf(words) | OptionKind::Choice(words) => {
+            if json.as_str().is_none() {
+                return Err(Problem::expected(json, crate::one_of(words)));
+            }
             OptionValue::Word(one_of("word", words.to_vec())(json)?)
         }
         OptionKind::Text(_) | OptionKind::Command => OptionValue::Text(text(json)?.to_owned()),

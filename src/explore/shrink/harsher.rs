@@ -58,7 +58,7 @@ pub(super) fn settings(old: &Scenario, new: &Scenario) -> Vec<String> {
     }
 
     // Among steps, a client does not act by its timers.
-    let is_timed = new.steps.is_none();
+    let is_timed = new.steps.is_none() && !new.workload.clients.is_empty();
     for (key, old, new) in [
         ("workload.timeout", old.workload.timeout, new.workload.timeout),
         ("workload.retry", old.workload.retry, new.workload.retry),

@@ -156,7 +156,7 @@ impl Simulation {
         wait.since = None;
         for (name, repaired_by) in &mut wait.failures {
             if repaired_by.is_none() && !unconverged.contains(name) {
-                *repaired_by = wait.repair;
+                *repaired_by = Some(traffic_sent);
             }
         }
 

@@ -45,7 +45,10 @@ impl HeldMessage {
     /// Whether it is in flight, and among the messages of a `lose` step.
     fn is_lost_with(&self, class: Option<MessageClass>) -> bool {
         let Self { from, to, kind, has_arrived, .. } = *self;
-        let is_named = class.is_none_or(|class| class == MessageClass { from, to, kind });
+        let is_named = class.is_none_or(|class| {
+            (class.from, class.to) == (from, to)
+                && [kind, MessageClass::ALL_KINDS].contains(&class.kind)
+        });
         is_named && self.can_arrive() && !has_arrived
     }
 

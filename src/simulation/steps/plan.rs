@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use elara_base::history::Operation;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
 
 use crate::steps::strategy::StepStrategy;
 
@@ -152,11 +153,18 @@ pub struct MessageClass {
     pub kind: &'static str,
 }
 
+impl MessageClass {
+    /// The kind that stands for all messages from the sender to the receiver.
+    pub const ALL_KINDS: &'static str = "all";
+}
+
 /// A step that has happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlayedStep {
     /// The step, with the exact name of its message or timer.
     pub step: Step,
+    /// When it began.
+    pub at: Instant,
     /// The number of its first event in the trace.
     pub first_event: u64,
     /// The operation that its client has chosen, as a script would state it.

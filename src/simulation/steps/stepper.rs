@@ -155,8 +155,13 @@ impl<'a> Stepper<'a> {
             Step::Stall { node, work } => self.stall(node, work),
             Step::Resume { node, work, is_once } => self.resume(node, &work, is_once),
             Step::Wait(length) => {
-                self.advance_to(self.simulation.now + length);
-                self.record(step)
+                let begin = self.simulation.now;
+                self.advance_to(begin + length);
+                let has_happened = self.record(step);
+                if has_happened {
+                    self.played().last_mut().expect("it was recorded").at = begin;
+                }
+                has_happened
             }
         };
         self.hold_step_events();
@@ -259,7 +264,8 @@ impl<'a> Stepper<'a> {
             return false;
         }
         let first_event = self.simulation.observer.trace.last_number() + 1;
-        self.played().push(PlayedStep { step, first_event, chosen: None, has_sent: false });
+        let at = self.simulation.now;
+        self.played().push(PlayedStep { step, at, first_event, chosen: None, has_sent: false });
         self.events_left = EVENTS_PER_STEP_MAX;
         true
     }
