@@ -8,6 +8,7 @@
 //! counterexample. If none does, that is evidence and no proof. To weigh it, the shrinker records
 //! how many of the variations fail while the bug is known to be there.
 
+mod names;
 mod neighbourhood;
 
 use std::ops::ControlFlow::{Break, Continue};
@@ -63,7 +64,8 @@ pub fn vanished_failure<'a>(
 /// after each variation, with whether it has failed.
 ///
 /// # Errors
-/// If this machine cannot run the nodes.
+/// If this machine cannot run the nodes, or if the record names a message, a timer or an action
+/// that they no longer have.
 pub fn search(
     system: &dyn System,
     record: &ScenarioFile,
@@ -77,6 +79,10 @@ pub fn search(
     let mut found = Trials::scope(system, Some(&failure.id), TrialBudget::until(stop), |trials| {
         run_variations(trials, record, &failure.id, count, ended)
     })?;
+
+    if found.failing.is_none() {
+        names::check(system, record, replay, stop)?;
+    }
 
     found.report.recorded = failure.variations;
     if !is_checked(replay, &failure.id.checker) {

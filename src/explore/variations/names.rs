@@ -1,0 +1,126 @@
+//! Finds the names in a record that the code no longer has.
+//!
+//! A record names messages, timers and actions by their `Debug` text. After a renaming, its steps
+//! cannot happen, so it would pass with the bug in place. But a fix may also keep a message from
+//! being sent in just this run. So a name is *stale* only if many fresh seeds never show it either.
+
+use elara_base::node::variant::{timer_kind, variant_of};
+use elara_base::primitives::names::interned;
+use elara_base::words::join_list;
+use elara_run::options::RunOptions;
+use elara_run::report::{Exposure, RunReport};
+use elara_run::systems::System;
+use elara_run::{RunError, run_on};
+use elara_scenario::{Scenario, ScenarioFile};
+use elara_simulation::steps::plan::{MessageClass, MessageName, SYNC_WORK, Step};
+use elara_simulation::world::fault::{ConcreteFault, DropMessage, HELLO};
+
+/// The seeds in which a name must be missing.
+const SEEDS: u64 = 256;
+
+/// The kinds of messages that are not the nodes' own.
+const ELARAS_KINDS: [&str; 4] = ["request", "reply", HELLO, MessageClass::ALL_KINDS];
+
+/// Something that a record names, as an [`Exposure`] counts it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Name {
+    Message(&'static str),
+    Timer(&'static str),
+    Action(&'static str),
+}
+
+impl Name {
+    fn of_timer(text: &str) -> Self {
+        Self::Timer(timer_kind(&format_args!("{text}")))
+    }
+
+    fn of_action(text: &str) -> Self {
+        Self::Action(variant_of(&format_args!("{text}")).unwrap_or("action"))
+    }
+
+    fn occurs_in(self, exposure: &Exposure) -> bool {
+        match self {
+            Self::Message(kind) => exposure.messages.contains_key(kind),
+            Self::Timer(kind) => exposure.timers.contains_key(kind),
+            Self::Action(kind) => exposure.actions.contains_key(kind),
+        }
+    }
+
+    fn phrase(self) -> String {
+        match self {
+            Self::Message(kind) => format!("the message `{kind}`"),
+            Self::Timer("") => "a timer that is no variant of an enum".to_owned(),
+            Self::Timer(kind) => format!("the timer `{kind}`"),
+            Self::Action(kind) => format!("the action `{kind}`"),
+        }
+    }
+}
+
+/// Checks that the messages, timers and actions of a record of Rust nodes still exist. `replay` is
+/// its run.
+///
+/// # Errors
+/// The stale names, and the fix.
+pub fn check(
+    system: &dyn System,
+    record: &ScenarioFile,
+    replay: &RunReport,
+    stop: &(dyn Fn() -> bool + Sync),
+) -> Result<(), RunError> {
+    let mut missing = names_in(&record.scenario);
+    missing.retain(|name| !name.occurs_in(&replay.exposure));
+    if missing.is_empty()
+        || !system.description().is_built_by_user()
+        || !record.scenario.has_own_nodes()
+    {
+        return Ok(());
+    }
+
+    let Some(search) = record.origin().or_else(|| system.default_scenario()?.ok()) else {
+        return Ok(());
+    };
+    for seed in 1..=SEEDS {
+        let without = record.scenario.without.clone();
+        let options = RunOptions { seed: Some(seed), without, ..RunOptions::default() };
+        let run = run_on(system, &search, &options)?;
+
+        missing.retain(|name| !name.occurs_in(&run.exposure));
+        if missing.is_empty() || stop() {
+            return Ok(());
+        }
+    }
+
+    let names = join_list(missing.into_iter().map(Name::phrase).collect());
+    Err(RunError::new(format!(
+        "the record names {names}, which the nodes no longer have in any of {SEEDS} runs, so it \
+         tests nothing; after a renaming, edit the record too, and after a removal, delete it"
+    )))
+}
+
+/// The names in the steps and the faults of a scenario, each once.
+fn names_in(scenario: &Scenario) -> Vec<Name> {
+    let in_steps = scenario.steps.iter().flatten().filter_map(|step| match step {
+        Step::Deliver(MessageName { kind, .. }) => Some(Name::Message(kind)),
+        Step::Lose(Some(MessageClass { kind, .. })) => Some(Name::Message(kind)),
+        Step::Timer { name, .. } => Some(Name::of_timer(name)),
+        Step::Stall { work, .. } if **work != *SYNC_WORK => Some(Name::of_timer(work)),
+        Step::Action { action, .. } => Some(Name::of_action(action)),
+        _ => None,
+    });
+    let in_faults = scenario.faults.iter().filter_map(|scheduled| match &scheduled.fault {
+        ConcreteFault::Action { action: Some(action), .. } => Some(Name::of_action(action)),
+        ConcreteFault::DropMessage(DropMessage { kind: Some(kind), .. }) => {
+            Some(Name::Message(interned(kind)))
+        }
+        _ => None,
+    });
+
+    let mut names = Vec::new();
+    for name in in_steps.chain(in_faults) {
+        let is_elaras = matches!(name, Name::Message(kind) if ELARAS_KINDS.contains(&kind));
+        if !is_elaras && !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    names
+}
