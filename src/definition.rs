@@ -392,7 +392,8 @@ macro_rules! cluster_methods {
         }
 
         /// Adds a liveness property: when the faults are over, `holds` must become true and stay
-        /// true. It sees the nodes that the recovery phase has healed.
+        /// true. It sees the nodes that the recovery phase has healed. It must do so whichever
+        /// actions have happened, even none.
         ///
         /// The run ends once it has held for half a second, and one seed in eight waits for a
         /// twelfth of `recovery` or for the nodes' timers. It is violated if that does not happen within `recovery`.

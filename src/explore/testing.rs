@@ -19,9 +19,10 @@ use std::time::Duration;
 use std::{env, fs};
 
 pub use crate::this_test::command_of_this_test;
+use elara_base::primitives::random::Probability;
 use elara_base::system::Description;
 use elara_base::words::count_of;
-use elara_checkers::When;
+use elara_checkers::{Property, When};
 pub use elara_run::not_tested;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, difference_notice};
@@ -31,13 +32,15 @@ use elara_run::systems::{System, shipped};
 use elara_run::{run_explained, run_on, searches_off};
 use elara_scenario::book::descriptions;
 use elara_scenario::{Annotations, Scenario, ScenarioFile, seed};
+use elara_simulation::world::nemesis::Nemesis;
 
+use crate::failure::{failure_scenario, file_name};
 use crate::failure_text::announcement;
 use crate::seeds::{SEEDS_MAX, Seeds};
 use crate::summary::{Stopped, UnknownReason};
 use crate::sweep::{Findings, SweepObserver, SweepOptions, is_run_twice, search};
 pub use crate::testing::counterexample::ShrinkBudget;
-use crate::testing::counterexample::explain_run;
+use crate::testing::counterexample::{explain_run, save};
 pub use crate::testing::regressions::{expect_fixed, record_files};
 
 /// The environment variable with the only seed that tests run.
@@ -139,6 +142,10 @@ fn expect_ok_until(
     let (from, to) = seeds.into_inner();
     assert!(from <= to, "the range of seeds is empty, so the test would run nothing");
     print_searches_off(scenario);
+    if let Err(message) = check_without_actions(system, scenario) {
+        panic!("{message}");
+    }
+
     let options = SweepOptions {
         seeds: Seeds { from, to },
         repeats_first: true,
@@ -176,6 +183,36 @@ fn expect_ok_until(
     let is_unreached = |name: &&str| report.checkers.get(*name).is_some_and(|runs| runs.held == 0);
     expect_reached(&coverage_points(system).filter(is_unreached).collect::<Vec<_>>(), runs);
     print_summary(name, report.ok, &report.exposure, &report.not_tested);
+}
+
+/// Runs a swarm's scenario once without faults and without actions, if the cluster has actions. Few
+/// seeds have such a run, so an `eventually` that needs an action would fail only now and then.
+///
+/// # Errors
+/// The message of the failed test, if an `eventually` is false in that run.
+pub fn check_without_actions(system: &dyn System, scenario: &Scenario) -> Result<(), String> {
+    let is_eventual = |property: &Property| property.when == When::Eventually;
+    let has_eventually =
+        system.invariants().iter().any(|invariant| is_eventual(&invariant.property));
+    let draws_actions =
+        system.description().has_actions() && matches!(scenario.nemesis, Nemesis::Swarm(_));
+    if !has_eventually || !draws_actions || !scenario.faults.is_empty() || chosen_seed().is_some() {
+        return Ok(());
+    }
+
+    let mut healthy =
+        Scenario { nemesis: Nemesis::default(), heal_scope: None, ..scenario.clone() };
+    healthy.network.link.loss = Probability::NEVER;
+    // The seeds report any other problem, with the command that repeats it.
+    let Ok(mut run) = run_on(system, &healthy, &RunOptions::default()) else { return Ok(()) };
+    if !run.fails() || !run.conclusive_violations().all(|found| is_eventual(&found.property)) {
+        return Ok(());
+    }
+
+    let record = failure_scenario(&healthy, &run).expect("the run has failed");
+    let mut lines = explain_run(system, &healthy, &mut run);
+    lines.push(save(system, &record, &file_name(&run)));
+    Err(lines.join("\n"))
 }
 
 /// Prints a summary of a test that has passed `runs` runs. The test harness shows it with

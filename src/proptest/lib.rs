@@ -60,8 +60,8 @@ use elara::run::{RunReport, RunVerdict};
 use elara::scenario::Scenario;
 use elara::system::System;
 use elara_explore::testing::{
-    Exposure, ShrinkBudget, Tolerance, check_case, chosen_seed, coverage_points, expect_reached,
-    not_tested, print_summary, recorded_scenario,
+    Exposure, ShrinkBudget, Tolerance, check_case, check_without_actions, chosen_seed,
+    coverage_points, expect_reached, not_tested, print_summary, recorded_scenario,
 };
 use proptest::arbitrary::any;
 use proptest::strategy::{Just, NewTree, Strategy, ValueTree};
@@ -253,6 +253,9 @@ impl Case {
             Some(record) => record,
             None => self.scenario(system)?,
         };
+        if self.shared.tally().passed == 0 {
+            check_without_actions(system, &scenario).map_err(TestCaseError::fail)?;
+        }
         let run = check_case(system, &scenario, self.budget).map_err(TestCaseError::fail)?;
 
         let mut tally = self.shared.tally();

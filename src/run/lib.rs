@@ -214,6 +214,7 @@ pub fn run_valid(
     }
 
     count_invariants(system, &mut report);
+    note_missing_actions(system, &mut report);
     report.metrics.lost_writes = lost_writes(&report);
     Ok(RunReport { inputs: host.inputs, usage: host.usage, ..report })
 }
@@ -226,6 +227,30 @@ fn count_invariants(system: &dyn System, run: &mut RunReport) {
             || run.violations.iter().any(|found| found.checker == name);
         if when != When::Sometimes {
             run.exposure.invariants.insert(name.to_owned(), is_judged.into());
+        }
+    }
+}
+
+/// Adds the likely reason to each `eventually` that is false in a run in which nothing has happened
+/// to the nodes, although they have actions.
+fn note_missing_actions(system: &dyn System, run: &mut RunReport) {
+    const NOTE: &str = "; but this run has no fault and no action. Actions are not promised, so \
+        an invariant that needs one must say so, as in \"if anybody has proposed, all decide\": \
+        `!nodes.iter().any(|node| node.has_proposed) || nodes.iter().all(|node| node.has_decided)`";
+
+    let is_undisturbed =
+        run.overview.faults.is_empty() && run.messages.lost == 0 && run.exposure.steps == 0;
+    if !is_undisturbed || !system.description().has_actions() {
+        return;
+    }
+
+    for violation in &mut run.violations {
+        let mut invariants = system.invariants().iter().map(|invariant| invariant.property.name);
+        if violation.property.when == When::Eventually
+            && invariants.any(|name| name == violation.checker)
+        {
+            violation.message.push_str(NOTE);
+            violation.found.message = violation.found.message.clone().then(NOTE);
         }
     }
 }
