@@ -44,6 +44,7 @@ pub mod forms;
 mod guesses;
 mod harsher;
 mod lists;
+mod needs;
 mod nodes;
 mod operations;
 mod passes;
@@ -77,6 +78,7 @@ pub use error::ShrinkError;
 use crate::diagnosis::{Effort, add_diagnosis};
 use crate::failure::file_stem;
 use crate::shrink::explained::{ExplainedRun, explain_run};
+use crate::shrink::needs::Needs;
 use crate::shrink::runner::{CandidateRunner, FailingRun, violation_by};
 use crate::trials::{TrialBudget, Trials, event_cost};
 use crate::variations::failure_rate;
@@ -401,7 +403,7 @@ impl SmallestFailure {
         };
 
         record.annotations.failure = Some(RecordedFailure {
-            id: self.failure,
+            id: self.failure.clone(),
             digest: report.digest.clone(),
             elara: report.elara.clone(),
             command: options.command.clone(),
@@ -416,6 +418,8 @@ impl SmallestFailure {
         let ExplainedRun { report, mut explanation } = explain_run(scenario, report, &checker)?;
         let finding =
             add_diagnosis(system, scenario, &report, &mut explanation, self.effort, options.stop)?;
+        let needs = Needs { system, scenario, failure: &self.failure, stop: options.stop };
+        explanation.experiments.extend(needs.sentences());
         // Shrinking has tried tokio's own order of tasks, and did not keep it.
         if self.complete && scenario.host().has_tasks && !scenario.cpu.fifo_tasks {
             explanation.experiments.push(NEEDS_TASK_ORDER.to_owned());

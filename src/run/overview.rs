@@ -10,6 +10,7 @@ use elara_base::book::lesson::Lesson;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::FaultKind;
+use elara_base::words::format_duration;
 use elara_checkers::registry::{PANIC, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
 use elara_scenario::book::PATTERNS;
@@ -174,6 +175,14 @@ fn violations(outcome: &Outcome, overview: &Overview) -> Vec<ViolationReport> {
             found.evidence.extend(waiting_evidence(outcome, overview));
         }
 
+        let later = overview.pending_timers.iter().find(|timer| timer.due > outcome.end);
+        if let Some(timer) = later.filter(|_| property.is_liveness()) {
+            let due = format_duration(timer.due.since(Instant::ZERO));
+            found.message = found.message.then(format!(
+                "; {timer} is due only at {due}, so raise `recovery` if that is meant to repair it"
+            ));
+        }
+
         // A short list of steps shows what each one has changed, so no state dump is needed.
         let has_short_step_list =
             overview.played.steps.as_ref().is_some_and(|steps| steps.len() <= SHORT_LIST_MAX)
@@ -324,6 +333,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         power_losses: take(&mut outcome.power_losses),
         health: take(&mut outcome.health),
         waiting: take(&mut outcome.waiting),
+        pending_timers: take(&mut outcome.pending_timers),
         replayed: take(&mut outcome.replayed),
         leaders: take(&mut outcome.leaders),
         timeline: take(&mut outcome.timeline),

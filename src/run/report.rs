@@ -25,7 +25,7 @@ use elara_scenario::expectations::FailureId;
 use elara_scenario::{Annotations, Scenario, ScenarioFile};
 use elara_simulation::outcome::{
     BoundRole, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, NodeSnapshot, OperationCounts,
-    PlayedSchedule, RunPhase, TimelineStep,
+    PendingTimer, PlayedSchedule, RunPhase, TimelineStep,
 };
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::disk::DiskStatistics;
@@ -513,6 +513,8 @@ pub struct Overview {
     pub system: Option<Arc<Description>>,
     /// The condition that each running node waits for at the end.
     pub waiting: Vec<(NodeId, String)>,
+    /// The timers of a user's nodes that are overdue at the end, or whose kind has never fired.
+    pub pending_timers: Vec<PendingTimer>,
     /// Whether programs have declared coverage points during the run.
     pub has_declared_coverage_points: bool,
     /// When the set-up of real servers ended, and clients and faults began.

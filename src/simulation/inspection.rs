@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use elara_base::node::Detached;
 use elara_base::node::disk::DiskDriver;
+use elara_base::node::host::TimerCount;
+use elara_base::node::variant::timer_kind;
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::sorted::{SortedMap, SortedSet, sort_by_key};
 use elara_base::primitives::time::Instant;
 
 use crate::Simulation;
-use crate::panics::catch_node_panic;
+use crate::outcome::PendingTimer;
+use crate::panics::{catch_node_panic, run_node_code};
 use crate::world::disk::{DiskImage, SimulatedDisk};
 
 /// The disks of a run. The machines of clients have the numbers after those of the nodes.
@@ -38,6 +41,9 @@ pub struct NodeTimes {
 /// [`Simulation::measure_times`] ends after this many events, or this many messages between nodes.
 const MEASURED_EVENTS_MAX: u32 = 5_000;
 const MEASURED_MESSAGES_MAX: u64 = 100;
+
+/// The most timers of one node that [`Simulation::pending_timers`] looks at.
+const PENDING_TIMERS_MAX: usize = 32;
 
 /// A run waits for a timer that is at most this many times as long as the shortest.
 const WAITED_TICKS_MAX: u32 = 50_000;
@@ -118,6 +124,31 @@ impl Simulation {
             longest_wait: *waits.max()?,
             first_reaction: first_leader.or(first_message).unwrap_or_default().since(Instant::ZERO),
         })
+    }
+
+    /// The timers of a user's Rust nodes that may explain a failure: those that are overdue, and
+    /// those of a kind that has never fired. `counts` has the firings of each kind.
+    pub(crate) fn pending_timers(&self, counts: &[TimerCount]) -> Vec<PendingTimer> {
+        let has_idle_kind = counts.iter().any(|(_, firings)| *firings == 0);
+        let mut timers = Vec::new();
+        for machine in self.machines.iter().filter(|machine| machine.is_up && !counts.is_empty()) {
+            let deadlines = machine.timers.deadlines().take(PENDING_TIMERS_MAX);
+            for (key, due) in deadlines.filter(|(_, due)| has_idle_kind || *due < self.now) {
+                let node = machine.id;
+                let mut name = String::new();
+                // Only a `Debug` that is broken can fail here.
+                let _ = run_node_code(node, || self.host.describe_timer(node, key, &mut name));
+
+                let kind = timer_kind(&format_args!("{name}"));
+                let has_fired = counts.iter().any(|count| count.0 == kind && count.1 > 0);
+                if due < self.now || !has_fired {
+                    timers.push(PendingTimer { node, name, due });
+                }
+            }
+        }
+
+        sort_by_key(&mut timers, |timer| timer.due);
+        timers
     }
 
     /// Runs all events up to a time, and then gives up the real processes of a node for a debugger.

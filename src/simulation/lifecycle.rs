@@ -251,6 +251,9 @@ impl Simulation {
             self.clients.iter().map(|slot| slot.client.unfinished_reads() as u64).sum();
         let message_counts = self.host.message_counts();
         let timer_counts = self.host.timer_counts();
+        // A `Debug` that panics here would have panicked in a run with a trace too.
+        let pending_timers =
+            catch_node_panic(|| self.pending_timers(&timer_counts)).unwrap_or_default();
         self.drop_nodes();
         // Clients with a fixed rate report the operations that were due but never invoked.
         self.end_schedules();
@@ -268,6 +271,7 @@ impl Simulation {
             waiting,
             message_counts,
             timer_counts,
+            pending_timers,
             ..observed
         };
         self.recovery.suggest_repair(&mut outcome);

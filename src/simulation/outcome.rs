@@ -30,6 +30,8 @@ pub struct Outcome {
     pub message_counts: Vec<(&'static str, u64)>,
     /// The kinds of timers that a user's Rust nodes have set, and how often each has fired.
     pub timer_counts: Vec<(&'static str, u64)>,
+    /// Their timers that are overdue at the end, or whose kind has never fired; the earliest first.
+    pub pending_timers: Vec<PendingTimer>,
     /// The violations in the order in which they were found, each with its property.
     pub violations: Vec<(Property, Violation)>,
     /// How many of them were found while the run was under way. The checkers found the others at
@@ -152,6 +154,26 @@ pub struct Outcome {
     pub snapshots: Vec<NodeSnapshot>,
     /// The times without snapshots, after the first one.
     pub snapshot_gaps: Vec<Range<Instant>>,
+}
+
+/// A timer that is still set when a run ends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PendingTimer {
+    /// Its node.
+    pub node: NodeId,
+    /// Its `Debug` text.
+    pub name: String,
+    /// Its deadline.
+    pub due: Instant,
+}
+
+impl std::fmt::Display for PendingTimer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.name.as_str() {
+            "()" => write!(f, "{}'s timer", self.node),
+            name => write!(f, "{}'s timer {name}", self.node),
+        }
+    }
 }
 
 impl Outcome {
