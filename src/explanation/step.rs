@@ -51,6 +51,8 @@ pub struct ExplanationStep {
     pub last_event: u64,
     /// The routine steps of a list for which it stands. Each of them has a number.
     pub folded: Vec<Self>,
+    /// Whether it also stands for later inputs of its kind.
+    pub repeats: bool,
     pub(crate) source: StepSource,
     pub(crate) sentence: Sentence,
     /// The other nodes of which the same sentence is true in the same millisecond.
@@ -68,6 +70,7 @@ impl ExplanationStep {
             relevance: Relevance::Essential,
             last_event: 0,
             folded: Vec::new(),
+            repeats: false,
             source,
             sentence,
             similar_nodes: Vec::new(),

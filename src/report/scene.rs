@@ -4,6 +4,7 @@
 //! A [`Scene`] has a limited size, however long the run was. The events that are left out are
 //! counted.
 
+mod conditions;
 mod events;
 mod operations;
 mod spans;

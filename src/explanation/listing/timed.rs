@@ -206,6 +206,7 @@ fn step(
         node: input.node,
         events: vec![input.number],
         effects,
+        repeats: repetitions > 0,
         ..ExplanationStep::new(input.at, StepSource::Event, sentence)
     }
 }

@@ -13,7 +13,8 @@ const LANES_WIDTH = 480;
 const LANE_WIDTH_MIN = 64;
 
 /**
- * The diagram, the current step in full, and the states. It opens at the violation.
+ * The diagram, the current step in full, and the states. It opens at the violation, which for
+ * liveness is a last row with the final state.
  * @param {import("./data.js").Scene} scene
  * @param {import("./data.js").StepTable} table
  * @param {AbortSignal} signal removes the listener for keys
@@ -28,12 +29,14 @@ export function stepsView(scene, { rows, states }, signal) {
     make(
       "li",
       { class: row.label || index === last ? "bad" : undefined, click: () => select(index) },
-      make("b", {}, String(row.number)),
+      make("b", {}, String(row.number ?? "end")),
       make("time", {}, `${moment(row["at-ns"])} s`),
+      ...(row.repeats ? [make("em", { class: "repeats" }, "repeats")] : []),
       make("span", {}, ...marked(row.action)),
     ),
   );
   const drawings = rows.map((row, index) => stepDrawing(row, index, laneWidth));
+  const bands = rows.flatMap((_, index) => conditionBands(rows, index, laneWidth));
   const width = laneWidth * names.length;
   const height = STEP_HEIGHT * rows.length;
   const lanes = names.map((_, lane) =>
@@ -43,7 +46,7 @@ export function stepsView(scene, { rows, states }, signal) {
     "div",
     { class: "sequence", tabindex: 0, style: `--lanes: ${width}px; --lane: ${laneWidth}px` },
     make("div", { class: "names" }, ...names.map((name) => make("b", {}, name))),
-    draw("svg", { width, height, "aria-hidden": "true" }, ...lanes, ...drawings),
+    draw("svg", { width, height, "aria-hidden": "true" }, ...bands, ...lanes, ...drawings),
     make("ol", {}, ...lines),
   );
   const text = make("p", { class: "current-step", "aria-live": "polite" });
@@ -57,10 +60,12 @@ export function stepsView(scene, { rows, states }, signal) {
       drawings[position].classList.toggle("chosen-step", position === current);
     }
 
-    const { number, label, action, effects, "at-ns": ns } = rows[current];
+    const { number, label, action, effects, conditions, "at-ns": ns } = rows[current];
     const sentence = effects.length > 0 ? `${action} ⇒ ${effects.join("; ")}.` : `${action}.`;
-    const title = make("strong", {}, `Step ${number}${label ? `, ${label}` : ""}: `);
-    text.replaceChildren(title, ...marked(sentence));
+    const name = number === null ? "The end" : `Step ${number}`;
+    const title = make("strong", {}, `${name}${label ? `, ${label}` : ""}: `);
+    const lasting = conditions.map(({ lane, text }) => `${names[lane]} ${text}`).join("; ");
+    text.replaceChildren(title, ...marked(sentence), lasting && ` Meanwhile, ${lasting}.`);
 
     const isKnown = states.length > 0 && !isInGap(scene["state-gaps-ns"], ns);
     table.hidden = !isKnown;
@@ -101,6 +106,28 @@ export function stepsView(scene, { rows, states }, signal) {
 
   select(last);
   return make("section", { class: "steps", "aria-label": "The steps" }, diagram, text, table);
+}
+
+/**
+ * A band on the lane of each node that is down, paused, cut off or stalled in a row. It has a label
+ * where it begins.
+ * @param {StepRow[]} rows
+ * @param {number} index
+ * @param {number} laneWidth
+ */
+function conditionBands(rows, index, laneWidth) {
+  const y = index * STEP_HEIGHT;
+  return rows[index].conditions.flatMap(({ lane, kind, text }, position, all) => {
+    const x = (lane + 0.5) * laneWidth;
+    const box = { x: x - 8, y, width: 16, height: STEP_HEIGHT };
+    const band = draw("rect", { class: `condition ${kind}`, ...box });
+
+    const before = rows[index - 1]?.conditions ?? [];
+    const isNew = !before.some((other) => other.lane === lane && other.text === text);
+    const isFirst = all.findIndex((other) => other.lane === lane) === position;
+    if (!isNew || !isFirst) return [band];
+    return [band, draw("text", { x: x - 11, y: y + 12, "text-anchor": "end" }, kind)];
+  });
 }
 
 /**

@@ -9,6 +9,7 @@ use elara_explanation::{Explanation, ExplanationStep};
 use elara_run::report::RunReport;
 use serde::Serialize;
 
+use crate::scene::conditions::{Condition, Conditions};
 use crate::scene::states::{self, StateChange};
 
 /// A folded step that stands for more steps than this stays one row.
@@ -24,10 +25,11 @@ pub struct StepTable {
 }
 
 /// One step.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
 struct StepRow {
-    number: usize,
+    /// `None` for the final state of a liveness failure.
+    number: Option<usize>,
     at_ns: u64,
     action: String,
     effects: Vec<String>,
@@ -38,6 +40,10 @@ struct StepRow {
     /// The input of that node, unless it is a message: `timer`, `stop`, or the name of a client.
     mark: Option<String>,
     arrows: Vec<Arrow>,
+    /// Whether it also stands for later inputs of its kind.
+    repeats: bool,
+    /// The cuts, stalls and absences that last after it.
+    conditions: Vec<Condition>,
     /// Its last event.
     #[serde(skip)]
     end: u64,
@@ -68,12 +74,54 @@ impl StepTable {
             }
         }
 
+        if explanation.is_liveness {
+            rows.push(final_row(run, explanation));
+        }
+        add_conditions(&mut rows, run, words);
+
         // The states are sampled just before the first step, and at the end of each row.
         let first_event = explanation.steps.iter().find_map(|step| step.events.first());
         let start = run.overview.played.steps.iter().flatten().next().map(|step| step.first_event);
         let start = start.or(first_event.copied()).map_or(0, |event| event - 1);
         let ends = [start].into_iter().chain(rows.iter().map(|row| row.end));
         Self { states: states::until_events(run, words, (0..).zip(ends)), rows }
+    }
+}
+
+/// The row of the state in which the nodes are stuck.
+fn final_row(run: &RunReport, explanation: &Explanation) -> StepRow {
+    StepRow {
+        at_ns: explanation.at.as_nanos(),
+        action: "the final state: the nodes have had all their time".to_owned(),
+        end: last_event_until(run, explanation.at.as_nanos()),
+        ..StepRow::default()
+    }
+}
+
+/// The number of the last event at or before a time in nanoseconds; 0 if there is none.
+fn last_event_until(run: &RunReport, ns: u64) -> u64 {
+    let trace = &run.recording.trace;
+    let earlier = &trace[..trace.partition_point(|event| event.at.as_nanos() <= ns)];
+    earlier.last().map_or(0, |event| event.number)
+}
+
+fn add_conditions(rows: &mut [StepRow], run: &RunReport, words: &Words<'_>) {
+    let listed = run.overview.played.steps.as_ref().map_or(0, Vec::len);
+    let mut conditions = Conditions::of(run, words);
+    let mut last_event = 0;
+
+    for position in 0..rows.len() {
+        let StepRow { number, at_ns, end, .. } = rows[position];
+        let next = rows.get(position + 1);
+
+        // A row outside the list ends with its first event, but a fault has several at that time.
+        let is_listed = number.is_some_and(|number| number <= listed);
+        let before_next = next.map_or(u64::MAX, |next| next.end.saturating_sub(1));
+        let own = if is_listed { end } else { last_event_until(run, at_ns).min(before_next) };
+        last_event = last_event.max(own).max(end);
+
+        let steps = next.and_then(|next| next.number).map_or(usize::MAX, |next| next - 1);
+        rows[position].conditions = conditions.after(last_event, steps);
     }
 }
 
@@ -95,16 +143,15 @@ fn row(
     };
 
     // A step without events describes the state at its time.
-    let trace = &run.recording.trace;
-    let until_then = || trace[..trace.partition_point(|event| event.at <= step.at)].last();
+    let until_then = || last_event_until(run, step.at.as_nanos());
     // `last_event` is 0 unless the run is a list of steps.
     let own_end = match step.folded.last().unwrap_or(step).last_event {
-        0 => events.first().copied().or_else(until_then).map_or(0, |event| event.number),
+        0 => events.first().map_or_else(until_then, |event| event.number),
         last => last,
     };
 
     StepRow {
-        number,
+        number: Some(number),
         at_ns: step.at.as_nanos(),
         action: step.action(),
         effects: step.effects().to_vec(),
@@ -112,6 +159,8 @@ fn row(
         lane: step.node.map(NodeId::index),
         mark: events.iter().find_map(mark),
         arrows: events.iter().filter_map(|event| arrow(event, earlier, run, words)).collect(),
+        repeats: step.repeats,
+        conditions: Vec::new(),
         end: earlier.last().map_or(own_end, |previous| own_end.max(previous.end)),
     }
 }
