@@ -164,7 +164,7 @@ fn reject_type(wanted: &str, own: &str, types: &[NodeType]) -> ! {
 /// The result of an invariant's closure: a `bool`, or a `Result` whose error describes the problem.
 #[diagnostic::on_unimplemented(
     message = "an invariant must return `bool` or `Result<(), String>`, not `{Self}`",
-    note = "remove the semicolon after its last expression, or end it with `true` after its `assert!`s"
+    note = "remove its last semicolon, or end it with `true` after its `assert!`s"
 )]
 pub trait InvariantResult {
     /// The problem if the invariant is false. The text may be empty.
@@ -405,8 +405,13 @@ impl BuiltInChecker for InvariantChecker {
         let Inspection { moment, input_at, handled_by, nodes, dump, .. } = inspection;
         match (self.when, handled_by) {
             (When::Always, Some(node)) if !inspection.is_starting => {
+                let is_first = self.current.is_none();
                 if self.is_broken(&inspection) {
-                    let message = format!("`{}` is false after a step of {node}", self.name);
+                    let message = if is_first {
+                        format!("`{}` is false as soon as all nodes have started", self.name)
+                    } else {
+                        format!("`{}` is false after a step of {node}", self.name)
+                    };
                     let violation = Violation::new(moment, self.with_problem(message));
                     let input = Moment { at: input_at, ..moment };
                     return Err(violation.because(Evidence::breaks(input, node, self.name)));

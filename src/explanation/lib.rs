@@ -54,8 +54,6 @@ pub struct Explanation {
     pub checker: String,
     /// Whether clients see the violation in their answers.
     pub is_seen: bool,
-    /// Whether it is about something that never happens, so that no single step causes it.
-    pub is_liveness: bool,
     /// Whether a broken assumption explains it, so that it proves nothing about the system.
     pub excused: bool,
     /// The time of the violation.
@@ -143,7 +141,6 @@ impl Explanation {
             violation: proof.headline.clone().unwrap_or_else(|| words.resolve(summary)),
             checker: violation.checker.clone(),
             is_seen: violation.severity() <= Severity::WrongAnswer,
-            is_liveness: violation.property.is_liveness(),
             excused: violation.is_excused(),
             at,
             off: disabled_patterns,

@@ -6,6 +6,7 @@ use elara_base::history::{Fails, Function, functions};
 use elara_base::primitives::names::interned;
 use elara_base::system::Description;
 use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
+use elara_workloads::level::Level;
 use elara_workloads::{WORKLOADS, Workload, resolve};
 use serde_json::json;
 
@@ -316,7 +317,7 @@ pub(super) fn defaults_of_kind(json: &Json, context: &Context<'_>) -> Decoded<Wo
     // A function that only some of the levels can judge stays, and is an error later.
     let is_judged = |function: &str| levels.iter().any(|level| level.judges(function));
     workload.operations.retain(|(function, _)| levels.is_empty() || is_judged(function));
-    workload.once |= levels.iter().any(|level| level.looks_up_writers());
+    workload.once |= levels.iter().any(Level::looks_up_writers);
 
     // A system need not have a function whose calls may all fail anyway.
     workload.operations.retain(|(name, _)| {

@@ -461,9 +461,10 @@ impl Simulation {
         let mut count = 0;
         let mut unfinished = Vec::new();
         let mut is_starting = false;
+        let watched = self.options.cluster.size() - self.options.cluster.other_hosts;
         for machine in &self.machines {
             if !machine.has_valid_memory() || self.options.cluster.is_byzantine(machine.id) {
-                is_starting |= machine.awaits_first_start();
+                is_starting |= machine.awaits_first_start() && machine.id.index() < watched;
                 continue;
             }
             if let Some(memory) = self.host.memory(machine.id) {

@@ -100,8 +100,9 @@ pub fn check(
 /// The names in the steps and the faults of a scenario, each once.
 fn names_in(scenario: &Scenario) -> Vec<Name> {
     let in_steps = scenario.steps.iter().flatten().filter_map(|step| match step {
-        Step::Deliver(MessageName { kind, .. }) => Some(Name::Message(kind)),
-        Step::Lose(Some(MessageClass { kind, .. })) => Some(Name::Message(kind)),
+        Step::Deliver(MessageName { kind, .. }) | Step::Lose(Some(MessageClass { kind, .. })) => {
+            Some(Name::Message(kind))
+        }
         Step::Timer { name, .. } => Some(Name::of_timer(name)),
         Step::Stall { work, .. } if **work != *SYNC_WORK => Some(Name::of_timer(work)),
         Step::Action { action, .. } => Some(Name::of_action(action)),

@@ -10,6 +10,7 @@ use elara_run::report::RunReport;
 use serde::Serialize;
 
 use crate::scene::conditions::{Condition, Conditions};
+use crate::scene::explained_violation;
 use crate::scene::states::{self, StateChange};
 
 /// A folded step that stands for more steps than this stays one row.
@@ -74,7 +75,8 @@ impl StepTable {
             }
         }
 
-        if explanation.is_liveness {
+        let violation = explained_violation(run, Some(explanation));
+        if violation.is_some_and(|violation| violation.property.is_liveness()) {
             rows.push(final_row(run, explanation));
         }
         add_conditions(&mut rows, run, words);
@@ -92,7 +94,7 @@ impl StepTable {
 fn final_row(run: &RunReport, explanation: &Explanation) -> StepRow {
     StepRow {
         at_ns: explanation.at.as_nanos(),
-        action: "the final state: the nodes have had all their time".to_owned(),
+        action: "the final state, after the time for recovery".to_owned(),
         end: last_event_until(run, explanation.at.as_nanos()),
         ..StepRow::default()
     }
