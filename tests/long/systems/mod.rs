@@ -14,5 +14,6 @@ mod stories;
 mod switches;
 mod parts;
 mod txn_kv;
+mod verdicts;
 mod raft_kv;
 mod stuck_nodes;
