@@ -416,7 +416,10 @@ impl Simulation {
     /// Whether a step has been played, or a random fault has taken effect.
     pub(super) fn nemesis_took_effect(&self) -> bool {
         let steps = self.observer.outcome.played.steps.as_ref();
-        steps.is_some_and(|steps| !steps.is_empty())
+        // A short run may lose a node before its first step.
+        let loses_node =
+            self.faults.spans.iter().any(|span| span.origin == FaultOrigin::RecoveryPhase);
+        steps.is_some_and(|steps| !steps.is_empty() || loses_node)
             || self.due_faults().any(|(_, scheduled, took_effect)| {
                 took_effect && scheduled.can_be_held_back && scheduled.fault.is_disturbance()
             })

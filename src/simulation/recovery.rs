@@ -158,10 +158,10 @@ impl Simulation {
         steps
     }
 
-    /// The time until each timer of a Rust node is due, apart from those beyond the limit. The
-    /// timers of other hosts are those of their runtimes and kernels.
+    /// The time until each timer of a user's Rust nodes is due, apart from those beyond the limit.
+    /// Only these are counted; the scenarios of elara's own systems are made for their timers.
     fn wait_for_timers(&self) -> Duration {
-        if !self.options.host.can_be_stepped() {
+        if self.host.timer_counts().is_empty() {
             return Duration::ZERO;
         }
 

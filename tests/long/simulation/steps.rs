@@ -131,7 +131,7 @@ fn stepped_runs(faults: &[Fault], links: Links, seeds: u64) -> impl Iterator<Ite
     (1..=seeds).filter_map(move |seed| {
         let run = traced(&system, &Scenario { seed, ..scenario.clone() });
         run.overview.played.steps.as_ref()?;
-        assert_eq!(run.verdict, RunVerdict::Ok, "seed {seed}");
+        assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
 
         let listed = expand(&scenario, &run).set(&format!("seed={seed}")).unwrap();
         let replay = run_on(&system, &listed, &RunOptions::default()).unwrap();
