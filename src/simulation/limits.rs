@@ -1,8 +1,8 @@
 //! Stops a run that would not end, or would fill the memory, and reports what kept it busy.
 //!
 //! The event loop compares one counter for each event, and calls [`Simulation::check_limits`] once
-//! in at most [`CHECK_INTERVAL`] events. The actions of nodes are tallied only while a run has used more
-//! than half of a limit, so other runs do not pay for it.
+//! in at most [`CHECK_INTERVAL`] events. The actions of nodes are tallied only while a run has used
+//! more than half of a limit, so other runs do not pay for it.
 //!
 //! Events and memory are counted, not measured, and in the same way with and without a trace. So
 //! each repetition of a run stops at the same event, unless its trace is full before.
@@ -264,6 +264,12 @@ impl Simulation {
         let messages = self.packets.len() + at_machines.sum::<usize>();
         let bytes = (messages as u64 * MESSAGE_BYTES).max(self.host.message_bytes());
         bytes + self.queue.count() as u64 * EVENT_BYTES
+    }
+
+    /// Whether the stored messages take half of the limit. A scheduler then chooses no further
+    /// steps, because it is the one that keeps them.
+    pub(crate) fn is_memory_half_used(&self) -> bool {
+        self.host.message_bytes() >= self.budget.memory_max / 2
     }
 
     /// The number of events until the next check. With large messages it is small, so that they

@@ -363,7 +363,9 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     }
 
     fn has_budget(&self) -> bool {
-        self.steps_left > 0 && !self.stepper.is_over()
+        self.steps_left > 0
+            && !self.stepper.is_over()
+            && !self.stepper.simulation.is_memory_half_used()
     }
 
     /// Takes a step from the budget. Returns false if there is none left.
