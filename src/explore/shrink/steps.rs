@@ -31,6 +31,11 @@ const SHORT_LIST_MAX: usize = 64;
 /// Shrinks a run that is an explicit list of steps: deliveries, timers, requests and restarts.
 pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
     simplify::remove_randomness(shrinker);
+    // With a lower limit, a few steps may do what needed hundreds.
+    let has_own_nodes = shrinker.best().has_own_nodes();
+    if has_own_nodes {
+        simplify::lower_all_limits(shrinker);
+    }
     remove_silent_timers(shrinker);
     remove_classes(shrinker);
     remove_pieces(shrinker);
@@ -46,6 +51,9 @@ pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
         if !remove_pieces(shrinker) {
             break;
         }
+    }
+    if has_own_nodes {
+        simplify::restore_limits(shrinker);
     }
     name_lost_messages(shrinker);
 

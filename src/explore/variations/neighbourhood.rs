@@ -263,11 +263,14 @@ fn aim_at_triggers(scenario: &mut Scenario) {
     }
 }
 
-/// Prolongs the waits among the steps by up to half. A node that counts ticks or reads its clock
-/// may now need longer for a timeout.
+/// Prolongs the waits among the steps: mostly by up to half, and sometimes up to 16 times. A node
+/// may now need longer for a timeout, and a higher timeout is a common false fix.
 fn vary_ticks(scenario: &mut Scenario, random: &mut Stream) {
     let Some(steps) = &mut scenario.steps else { return };
-    let percent = 100 + 10 * random.below(6) as u32;
+    let mut percent = 100 + 10 * random.below(6) as u32;
+    if random.one_in(4) {
+        percent <<= 1 + random.below(4);
+    }
     for step in steps {
         match step {
             Step::Timer { times: Firings::Count(count @ 2..), .. } => {
