@@ -24,6 +24,8 @@ use crate::step::{ExplanationStep, StepSource};
 const INPUTS_MAX: usize = 24;
 /// The number of inputs before the violation that are shown one by one.
 const LAST_INPUTS: usize = 6;
+/// A timer that fires more often than this without a message is a tick.
+const SILENT_TIMERS_MAX: usize = 4;
 /// The number of events after an input among which its effects are looked for.
 const EFFECT_EVENTS_MAX: usize = 500;
 
@@ -68,11 +70,12 @@ pub(super) fn inputs(
     let sending_inputs: SortedSet<u64> =
         events.iter().filter(is_sent).map(|sent| sent.cause).collect();
     let shown: SortedSet<u64> = selected.iter().flat_map(|step| step.events.clone()).collect();
-    let inputs: Vec<(&Event, InputKind<'_>)> = events
+    let mut inputs: Vec<(&Event, InputKind<'_>)> = events
         .iter()
         .filter(|event| !shown.contains(&event.number))
-        .filter_map(|event| Some((event, kind_of(event, &sending_inputs, renderer)?)))
+        .filter_map(|event| Some((event, kind_of(event, renderer)?)))
         .collect();
+    drop_silent_ticks(&mut inputs, &sending_inputs, renderer);
 
     let numbers = |is_wanted: fn(&Event) -> bool| -> Vec<u64> {
         events.iter().filter(|event| is_wanted(event)).map(|event| event.number).collect()
@@ -80,11 +83,7 @@ pub(super) fn inputs(
     let turning_points = numbers(is_turning_point);
     let first_of_last = inputs.len().saturating_sub(last_inputs);
     let is_among_last = |position| position >= first_of_last;
-    let changes_state = |position: usize| {
-        let (input, kind) = inputs[position];
-        let states = renderer.states_around(kind.node, input.number..input.number + 1);
-        !kind.is_lost && states.is_some_and(|[before, after]| before != after)
-    };
+    let changes_state = |position: usize| has_changed_state(inputs[position], renderer);
 
     // Each attempt groups more inputs than the one before it. It has the events at which all groups
     // start anew, and a test for the inputs that must not join an earlier one.
@@ -112,13 +111,34 @@ pub(super) fn inputs(
     ListedSteps { steps, other_inputs }
 }
 
-/// The kind of an event, if it is a message between nodes, or a timer that has sent a message.
-/// `sending_inputs` has the numbers of the events that have caused a send.
-fn kind_of<'a>(
-    event: &Event,
+fn has_changed_state((input, kind): (&Event, InputKind<'_>), renderer: &Renderer<'_>) -> bool {
+    let states = renderer.states_around(kind.node, input.number..input.number + 1);
+    !kind.is_lost && states.is_some_and(|[before, after]| before != after)
+}
+
+/// Removes the timers that have sent nothing, except for rare ones that have changed the state,
+/// such as an expiry. `sending_inputs` has the numbers of the events that have caused a send.
+fn drop_silent_ticks(
+    inputs: &mut Vec<(&Event, InputKind<'_>)>,
     sending_inputs: &SortedSet<u64>,
-    renderer: &Renderer<'a>,
-) -> Option<InputKind<'a>> {
+    renderer: &Renderer<'_>,
+) {
+    let is_silent = |event: &Event| {
+        matches!(event.fact, Fact::TimerFired { .. }) && !sending_inputs.contains(&event.number)
+    };
+    let mut counts: SortedMap<InputKind<'_>, usize> = SortedMap::new();
+    for (_, kind) in inputs.iter().filter(|(event, _)| is_silent(event)) {
+        *counts.entry(*kind).or_default() += 1;
+    }
+
+    inputs.retain(|&(event, kind)| {
+        !is_silent(event)
+            || (counts[&kind] <= SILENT_TIMERS_MAX && has_changed_state((event, kind), renderer))
+    });
+}
+
+/// The kind of an event, if it is a message between nodes, or a timer.
+fn kind_of<'a>(event: &Event, renderer: &Renderer<'a>) -> Option<InputKind<'a>> {
     let node = event.node?;
     let plain = InputKind { node, peer: None, name: "", is_lost: false };
     match event.fact {
@@ -128,7 +148,7 @@ fn kind_of<'a>(
         Fact::Lost { to, kind, .. } if renderer.is_between_nodes(event) => {
             Some(InputKind { peer: Some(to.0), name: kind, is_lost: true, node })
         }
-        Fact::TimerFired { .. } if sending_inputs.contains(&event.number) => {
+        Fact::TimerFired { .. } => {
             // A timer's name is the first word of its `Debug` text.
             let text = renderer.run.recording.texts.get(&event.number)?;
             Some(InputKind { name: text.split(['(', ' ']).next()?, ..plain })
@@ -186,7 +206,7 @@ fn step(
         let end =
             if sentence.detail.is_empty() { &mut sentence.clause } else { &mut sentence.detail };
         let is_timer = matches!(input.fact, Fact::TimerFired { .. });
-        let like_it = if is_timer { "that send messages" } else { "of its kind" };
+        let like_it = if is_timer { "with an effect" } else { "of its kind" };
         *end = format!("{end} (and {count} more {like_it} until {until})");
     }
 
