@@ -240,6 +240,7 @@ impl Invariant {
             problem: None,
             current: None,
             has_relapsed: false,
+            seen: Vec::new(),
             dump: None,
         }
     }
@@ -283,6 +284,8 @@ pub(super) struct InvariantChecker {
     current: Option<Evaluation>,
     /// Whether it has become false after it was true.
     has_relapsed: bool,
+    /// The nodes among which an eventual invariant was last false.
+    seen: Vec<NodeId>,
     /// The latest states in which an eventual invariant was false.
     dump: Option<Box<StateDump>>,
 }
@@ -374,9 +377,7 @@ impl InvariantChecker {
         let setting = match run.recovery.lasting_faults() {
             None => "after the faults".to_owned(),
             Some(faults) => {
-                let live =
-                    run.recovery.nodes().filter(|node| run.recovery.live_since(*node).is_some());
-                let live: Vec<_> = live.map(|node| node.to_string()).collect();
+                let live: Vec<_> = self.seen.iter().map(ToString::to_string).collect();
                 format!("among {} while {faults}", live.join(", "))
             }
         };
@@ -426,6 +427,8 @@ impl BuiltInChecker for InvariantChecker {
                     self.evaluate(moment.at, &live, handled_by);
                 }
                 if self.is_false() {
+                    self.seen.clear();
+                    self.seen.extend(nodes.iter().copied().filter(is_live).map(|(node, _)| node));
                     self.dump = dump().or(self.dump.take());
                 }
             }

@@ -24,6 +24,7 @@ use elara_simulation::world::fault::{ConcreteFault, FaultRole, MachineFault, Tar
 use elara_simulation::world::network::RETRANSMISSION;
 use elara_workloads::commands::COMMANDS;
 use elara_workloads::level::{Level, Method};
+use elara_workloads::{WORKLOADS, Workload};
 
 use crate::RunError;
 use crate::report::RunReport;
@@ -235,6 +236,14 @@ pub(super) fn validate_names(
     let promised = system.description().promised().iter().copied();
     let mut used = used.into_iter().map(String::as_str).chain(promised);
     let Some(name) = used.find(|name| !names.contains(name)) else { return Ok(()) };
+    let has_checker =
+        |kind: &&&Workload| (kind.levels)().iter().any(|level| level.property.name == name);
+    if let Some(kind) = WORKLOADS.iter().find(has_checker) {
+        let kind = kind.name;
+        return Err(RunError::new(format!(
+            "the checker `{name}` comes only with a workload such as `{kind}`; give the clients that one"
+        )));
+    }
     Err(RunError::new(format!("there is no checker `{name}`; {}", name_hint(name, names))))
 }
 

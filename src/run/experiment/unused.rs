@@ -49,7 +49,11 @@ fn left_out_by_swarm(scenario: &Scenario, entries: &[SwarmEntry]) -> Vec<String>
 
     if entries.is_empty() {
         sentences.extend(not_survived(scenario));
-    } else if let Ok(allowed) = allowed_faults(scenario, entries) {
+    }
+    // One node has nothing to be cut off from.
+    if let Ok(allowed) = allowed_faults(scenario, entries)
+        && (!entries.is_empty() || scenario.cluster.size() > 1)
+    {
         let mut left_out = Vec::new();
         for (fault, _, noun) in INJECTED {
             let is_drawn = swarm_kinds(fault, system.host).iter().any(|kind| allowed.has(*kind));
@@ -61,7 +65,12 @@ fn left_out_by_swarm(scenario: &Scenario, entries: &[SwarmEntry]) -> Vec<String>
             left_out.push("fault points".to_owned());
         }
         if !left_out.is_empty() {
-            sentences.push(format!("{}: the swarm has other faults", join_list(left_out)));
+            let why = if entries.is_empty() {
+                "the cluster has too few nodes that are not spared"
+            } else {
+                "the swarm has other faults"
+            };
+            sentences.push(format!("{}: {why}", join_list(left_out)));
         }
     }
 

@@ -224,9 +224,10 @@ enum Effect {
 impl Effect {
     fn is_seen(self, system: &dyn System, scenario: &Scenario) -> bool {
         let mut runs = (1..=SEEDS).map(|seed| {
-            // Only a run with a trace shows the states of its nodes.
-            let keep_trace = matches!(self, Self::Shows(_));
-            let options = RunOptions { seed: Some(seed), keep_trace, ..RunOptions::default() };
+            let mut options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+            if matches!(self, Self::Shows(_)) {
+                options = options.explained();
+            }
             run_on(system, scenario, &options).unwrap()
         });
 

@@ -515,6 +515,117 @@ fn a_storm_of_large_messages_is_stopped_at_the_limit_of_memory() {
     assert!((run.messages.sent - run.messages.delivered) * 16_000 < 100 << 20, "{run}");
 }
 
+/// Sends a large block with each tick.
+#[derive(Debug)]
+struct Streamer;
+
+impl Node for Streamer {
+    type Message = Vec<u8>;
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer((), TICK);
+    }
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        ctx.broadcast(&vec![1; 16_000]);
+        ctx.set_timer((), TICK);
+    }
+
+    fn on_message(&mut self, _: NodeId, _: Vec<u8>, _: &mut Context<'_, Self>) {}
+}
+
+#[test]
+fn large_messages_that_a_scheduler_keeps_are_no_storm() {
+    let cluster = Cluster::of(3, |_| Streamer).always("true", |_| true);
+    cluster.set("limits.memory=8MiB").set(r#"fixed=["limits"]"#).expect_ok(1..=8);
+}
+
+#[test]
+fn faults_that_need_a_node_which_is_spared_are_not_tested() {
+    let watchers = Nodes::new("watcher", 2, |_| Connected(true)).spared();
+    let cluster = Cluster::of(1, |_| Connected(true)).nodes(watchers).always("true", |_| true);
+    let tested = summary(&cluster, &cluster.scenario(), 2);
+    assert_says(&tested, "partitions and bad links: the cluster has too few nodes");
+}
+
+#[test]
+fn a_promise_that_needs_a_workload_names_one() {
+    let cluster = Cluster::of(1, |_| Count::default()).clients(&["bump"]).promises(&["unique-ids"]);
+    assert_says(&failure_of(|| cluster.expect_ok(1..=1)), "a workload such as `unique-ids`");
+}
+
+#[test]
+fn a_twin_is_not_among_the_nodes_that_were_judged() {
+    let nodes = Nodes::new("node", 7, |_| Count::default()).twins(1).may_lose(2);
+    let cluster = Cluster::new("twins", nodes).eventually("all", |nodes| nodes.iter().count() == 6);
+    let scenario = cluster.scenario();
+
+    let runs = (1..=24).map(|seed| {
+        run_on(&cluster, &Scenario { seed, ..scenario.clone() }, &RunOptions::default()).unwrap()
+    });
+    let messages: Vec<String> =
+        runs.flat_map(|run| run.violations).map(|found| found.message).collect();
+    assert!(!messages.is_empty());
+    for message in messages {
+        let (judged, _) = message.split_once(" while ").unwrap();
+        assert!(!judged.contains("n1"), "{message}");
+    }
+}
+
+/// Evicts a peer for good after a silence.
+#[derive(Debug)]
+struct Registry {
+    patience: Duration,
+    has_evicted: bool,
+}
+
+#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, PartialOrd, Ord)]
+enum Watch {
+    Beat,
+    Evict,
+}
+
+impl Node for Registry {
+    type Message = ();
+    type Timer = Watch;
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer(Watch::Beat, TICK);
+    }
+
+    fn on_timer(&mut self, timer: Watch, ctx: &mut Context<'_, Self>) {
+        self.has_evicted |= timer == Watch::Evict;
+        if timer == Watch::Beat {
+            ctx.broadcast(&());
+            ctx.set_timer(timer, TICK);
+        }
+    }
+
+    fn on_message(&mut self, _: NodeId, (): (), ctx: &mut Context<'_, Self>) {
+        ctx.set_timer(Watch::Evict, self.patience);
+    }
+}
+
+#[test]
+fn a_timer_that_only_changes_the_state_is_shown_and_raising_it_is_no_fix() {
+    let cluster = |patience| {
+        Cluster::of(2, move |_| Registry { patience, has_evicted: false })
+            .eventually("member", |nodes| nodes.iter().all(|node| !node.has_evicted))
+    };
+    let json = r#"{ "elara": 1, "name": "evict", "duration": "1s", "recovery": "5s", "steps": [
+        { "timer": "Beat", "on": "n1" }, { "deliver": "message", "from": "n1", "to": "n2" },
+        { "wait": "121s" }
+    ] }"#;
+    let broken = cluster(1_200 * TICK);
+    let scenario = elara::scenario::parse(&broken, json).unwrap();
+    let message = failure_of(|| expect_ok_on(&broken, &scenario, 1..=1));
+    assert_says(&message, "has_evicted: false -> true");
+
+    let raised = failure_of(|| expect_fixed(&cluster(3_000 * TICK), saved_file(&message)));
+    assert_says(&raised, "Not fixed");
+}
+
 /// The first node holds a lease until its timer fires. The second takes it over later.
 #[derive(Debug)]
 struct Holder {
@@ -556,7 +667,8 @@ fn a_failure_states_its_settings_and_its_overdue_timer() {
         cluster.always("one", |nodes| nodes.iter().filter(|node| node.holds).count() <= 1);
 
     let message = failure_of(|| cluster.expect_ok(1..=128));
-    assert_says(&message, " (not 64) and `strict` off (not on).");
+    assert_says(&message, " (not 64)");
+    assert_says(&message, "`strict` off (not on)");
     assert!(!message.contains("audit"), "{message}");
     assert_says(&message, "n1's timer Expire has been due since 500 ms");
     assert!(!message.contains("made harsher: workload"), "{message}");
