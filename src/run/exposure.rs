@@ -79,6 +79,9 @@ pub struct Exposure {
     /// The number of runs of each kind of search.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub searches: BTreeMap<Search, u64>,
+    /// The number of unknown runs.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub unknown_runs: u64,
     /// The number of unknown runs of each kind of search. `searches` does not have them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unknown_searches: BTreeMap<Search, u64>,
@@ -233,12 +236,14 @@ impl Exposure {
         }
     }
 
-    /// Adds a run of a test or a sweep. No fault of an unknown run counts as survived.
+    /// Adds a run of a test or a sweep. No fault of an unknown run counts, unless the run has a
+    /// known failure.
     pub fn add_run(&mut self, run: &RunReport) {
-        if run.verdict != RunVerdict::Unknown {
+        if run.verdict != RunVerdict::Unknown || !run.known.is_empty() {
             return self.add(&run.exposure);
         }
 
+        self.unknown_runs += 1;
         let searches = run.exposure.searches.iter().filter(|(_, runs)| **runs > 0);
         for (search, runs) in searches {
             *self.unknown_searches.entry(*search).or_default() += runs;
@@ -300,6 +305,7 @@ impl Exposure {
             *self.leader_changes.get_or_insert(0) += changes;
         }
         self.has_no_clients |= other.has_no_clients;
+        self.unknown_runs += other.unknown_runs;
         self.steps += other.steps;
         self.operations_in_faults += other.operations_in_faults;
         self.lossy_power_failures += other.lossy_power_failures;
@@ -388,12 +394,6 @@ impl Exposure {
         if let Some(lost) = runs(Search::LostNodes) {
             clauses.push(format!("in {lost}, nodes could stay down for good"));
         }
-
-        let main = [Search::Stepped, Search::Timed];
-        let unknown: u64 = main.iter().filter_map(|search| self.unknown_searches.get(search)).sum();
-        if unknown > 0 {
-            clauses.push(format!("besides, {}", count_of(unknown, "unknown run")));
-        }
         clauses.join("; ")
     }
 
@@ -417,6 +417,9 @@ impl Exposure {
         }
 
         let mut parts = vec![if faults.is_empty() { "none".to_owned() } else { join_list(faults) }];
+        if self.unknown_runs > 0 {
+            parts[0] += &format!(", not counting {}", count_of(self.unknown_runs, "unknown run"));
+        }
         if let Some(changes @ 1..) = self.leader_changes {
             parts.push(format!("{} of leader", count_of(changes, "change")));
         }
@@ -469,6 +472,11 @@ fn by_frequency(counts: &BTreeMap<String, u64>) -> String {
     let phrase =
         |(kind, count): (&String, &u64)| format!("{} {kind}", with_thousands_separators(*count));
     kinds.into_iter().map(phrase).collect::<Vec<_>>().join(", ")
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+const fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 fn never_counted(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = &str> {
