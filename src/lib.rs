@@ -405,7 +405,7 @@ pub mod explore {
     pub use elara_explore::summary::SweepReport;
     pub use elara_explore::sweep::{SweepOptions, sweep};
     pub use elara_run::pool::Pool;
-    pub use elara_scenario::{Annotations, ScenarioFile};
+    pub use elara_scenario::ScenarioFile;
     pub use elara_simulation::world::fault::FaultClass;
 }
 

@@ -360,6 +360,7 @@ impl SweepReport {
     /// Adds runs with this reason. Reasons that differ only in numbers and names are counted
     /// together, with the text of the smallest seed. If there are too many, the last one in
     /// alphabetical order is dropped, so the result does not depend on the order of the runs.
+    #[doc(hidden)]
     pub fn add_unknown_reason(&mut self, reason: &str, mut runs: UnknownReason) {
         let all = &mut self.unknown_because;
         let template = mask_details(reason);

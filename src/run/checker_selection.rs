@@ -241,7 +241,8 @@ pub(super) fn validate_names(
     if let Some(kind) = WORKLOADS.iter().find(has_checker) {
         let kind = kind.name;
         return Err(RunError::new(format!(
-            "the checker `{name}` comes only with a workload such as `{kind}`; give the clients that one"
+            "the checker `{name}` comes only with a workload such as `{kind}`; give the clients \
+             that one"
         )));
     }
     Err(RunError::new(format!("there is no checker `{name}`; {}", name_hint(name, names))))

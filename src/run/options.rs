@@ -22,6 +22,7 @@ pub struct RunOptions {
     /// Patterns to switch off, in addition to those of the scenario.
     pub without: Vec<String>,
     /// The annotations of the scenario's file, such as the verdict that it expects.
+    #[doc(hidden)]
     pub annotations: Annotations,
     /// Whether the report keeps the trace. Memory grows with the length of the run.
     pub keep_trace: bool,

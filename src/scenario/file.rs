@@ -21,6 +21,7 @@ pub struct ScenarioFile {
     /// All that decides a run.
     pub scenario: Scenario,
     /// All that the file says about its runs.
+    #[doc(hidden)]
     pub annotations: Annotations,
 }
 
@@ -58,6 +59,7 @@ impl ScenarioFile {
     ///
     /// # Errors
     /// The first problem, with its location and the fix.
+    #[doc(hidden)]
     pub fn parse(
         systems: &[Arc<Description>],
         name: &str,

@@ -97,5 +97,8 @@ pub use {
     elara::history::{Operation, Value},
     elara::node::{NodeId, Reply},
     elara::system::{AtMost, Fault},
-    elara::workload,
 };
+
+#[cfg(feature = "simulation")]
+#[doc(no_inline)]
+pub use elara::workload;

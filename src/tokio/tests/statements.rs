@@ -349,7 +349,7 @@ fn rows_of_nodes() -> Vec<Row> {
         Row {
             nodes: Some(|| {
                 let nodes = probes().show(|node| Box::new(("shown", &node.observed)));
-                cluster_of(nodes).always("false", |_| false)
+                cluster_of(nodes).eventually("false", |_| false)
             }),
             service: Some(|| {
                 observing_service(|_| "shown").show_state().always("false", |_| false)

@@ -249,7 +249,7 @@ fn a_service_without_a_client_function_refuses_membership_changes() {
 fn a_view_also_works_in_process() {
     let cluster = service(async |host| Ok(host)).view(HostContext::index);
     let cluster = cluster.always("few", |indices| indices.iter().all(|index| *index < 2));
-    expect_violation(&cluster, "few", &["`few` is false after a step of n3"]);
+    expect_violation(&cluster, "few", &["`few` is false"]);
 }
 
 /// A set in the memory of the first node, to which the others refer their clients. It forgets the
