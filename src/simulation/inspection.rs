@@ -45,8 +45,10 @@ const MEASURED_MESSAGES_MAX: u64 = 100;
 /// The most timers of one node that [`Simulation::pending_timers`] looks at.
 const PENDING_TIMERS_MAX: usize = 32;
 
-/// A run waits for a timer that is at most this many times as long as the shortest.
+/// A run waits for a timer that is at most this many times as long as the shortest, and for a day
+/// in any case at most.
 const WAITED_TICKS_MAX: u32 = 50_000;
+const WAIT_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 /// [`Simulation::measure_first_update`] gives up after this many events.
 const FIRST_UPDATE_EVENTS_MAX: u32 = 1_000_000;
@@ -121,13 +123,13 @@ impl Simulation {
         Some(NodeTimes {
             shortest_timer,
             longest_timer: *delays.last()?,
-            longest_wait: *waits.max()?,
+            longest_wait: WAIT_MAX.min(*waits.max()?),
             first_reaction: first_leader.or(first_message).unwrap_or_default().since(Instant::ZERO),
         })
     }
 
     /// The timers of a user's Rust nodes that may explain a failure: those that are overdue, and
-    /// those of a kind that has never fired. `counts` has the firings of each kind.
+    /// old ones of a kind that has never fired. `counts` has the firings of each kind.
     pub(crate) fn pending_timers(&self, counts: &[TimerCount]) -> Vec<PendingTimer> {
         let has_idle_kind = counts.iter().any(|(_, firings)| *firings == 0);
         let mut timers = Vec::new();
@@ -141,7 +143,10 @@ impl Simulation {
 
                 let kind = timer_kind(&format_args!("{name}"));
                 let has_fired = counts.iter().any(|count| count.0 == kind && count.1 > 0);
-                if due < self.now || !has_fired {
+                // A timer that is set again and again, such as a watchdog, is not about to fire.
+                let (_, set_by) = machine.timers.digest_and_cause(key);
+                let is_old = set_by <= self.observer.trace.last_number() / 2;
+                if due < self.now || (!has_fired && is_old) {
                     timers.push(PendingTimer { node, name, due });
                 }
             }
