@@ -409,7 +409,7 @@ impl BuiltInChecker for InvariantChecker {
                 let is_first = self.current.is_none();
                 if self.is_broken(&inspection) {
                     let message = if is_first {
-                        format!("`{}` is false as soon as all nodes have started", self.name)
+                        format!("`{}` is false from the start", self.name)
                     } else {
                         format!("`{}` is false after a step of {node}", self.name)
                     };

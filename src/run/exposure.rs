@@ -416,10 +416,13 @@ impl Exposure {
             faults.push(format!("{} in a chosen order", count_of(self.steps, "step")));
         }
 
-        let mut parts = vec![if faults.is_empty() { "none".to_owned() } else { join_list(faults) }];
+        let mut listed = if faults.is_empty() { "none".to_owned() } else { join_list(faults) };
         if self.unknown_runs > 0 {
-            parts[0] += &format!(", not counting {}", count_of(self.unknown_runs, "unknown run"));
+            listed =
+                format!("{listed}, not counting {}", count_of(self.unknown_runs, "unknown run"));
         }
+
+        let mut parts = vec![listed];
         if let Some(changes @ 1..) = self.leader_changes {
             parts.push(format!("{} of leader", count_of(changes, "change")));
         }

@@ -52,6 +52,7 @@ use elara_scenario::{Scenario, ScenarioError};
 use elara_simulation::Simulation;
 use elara_simulation::inspection::RunDisks;
 use elara_simulation::options::{RecordingLevel, SimulationOptions};
+use elara_simulation::outcome::Outcome;
 use elara_simulation::world::assumptions::{Assumptions, Budget};
 use elara_simulation::world::cluster::KindTolerance;
 
@@ -198,11 +199,12 @@ pub fn run_valid(
                 options.progress.reached(now);
                 continue_unless(stop())
             });
-            let mistake = outcome.mistake.take();
+            let mistake = take_mistake(&mut outcome);
             (overview::report(context, outcome), mistake)
         })?;
     if let Some(mistake) = mistake {
-        return Err(RunError::new(report.overview.with_names(&mistake)));
+        let mistake = report.overview.with_names(&mistake);
+        return Err(RunError::new(format!("with seed {}, {mistake}", report.seed)));
     }
 
     // A listed step that could not be taken is a mistake in the scenario.
@@ -217,6 +219,29 @@ pub fn run_valid(
     note_missing_actions(system, &mut report);
     report.metrics.lost_writes = lost_writes(&report);
     Ok(RunReport { inputs: host.inputs, usage: host.usage, ..report })
+}
+
+/// The mistake in the test that has ended a run. After a violation it may be a consequence of the
+/// bug, so the run then has only that violation.
+fn take_mistake(outcome: &mut Outcome) -> Option<String> {
+    let mistake = outcome.mistake.take()?;
+    let position = outcome.violations.iter().position(|(property, _)| *property == PANIC)?;
+    if position == 0 {
+        return Some(mistake);
+    }
+
+    outcome.violations.remove(position);
+    outcome.violations_before_end -= 1;
+    None
+}
+
+/// Whether some node of a scenario has an action with this text.
+///
+/// # Errors
+/// If the scenario turns off a pattern that its system lacks.
+pub fn has_action(system: &dyn System, scenario: &Scenario, text: &str) -> Result<bool, RunError> {
+    let host = system.host(system_config(scenario, &scenario.without)?);
+    Ok(scenario.cluster.nodes().any(|node| host.has_action(node, text)))
 }
 
 /// Notes which of the system's `always` and `eventually` the run has judged.

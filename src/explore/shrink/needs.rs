@@ -50,7 +50,7 @@ impl Needs<'_> {
             others.retain(|other| {
                 let mut changed = self.scenario.clone();
                 changed.system.options[position].1 = other.clone();
-                other != value && self.passes(&changed)
+                other != value && self.lacks_failure(&changed)
             });
             if !others.is_empty() {
                 let others: Vec<String> = others.iter().map(text_of).collect();
@@ -77,19 +77,19 @@ impl Needs<'_> {
                 Step::Timer { node: *node, name: name.as_str().into(), times: Firings::ONCE };
             let steps = changed.steps.get_or_insert_default();
             steps.insert(played.len().saturating_sub(1).min(steps.len()), timer);
-            self.passes(&changed)
+            self.lacks_failure(&changed)
         })?;
 
         Some(format!(
-            "{} has been due since {}, but is late, as in a pause. If it fires before the last step, \
-             the run passes.",
+            "{} has been due since {}, but is late, as in a pause. If it fires before the last \
+             step, this failure does not occur.",
             run.overview.with_names(&needed.to_string()),
             format_duration(needed.due.since(Instant::ZERO))
         ))
     }
 
     /// Whether a scenario runs to its end without the failure.
-    fn passes(&self, scenario: &Scenario) -> bool {
+    fn lacks_failure(&self, scenario: &Scenario) -> bool {
         self.run(scenario)
             .is_some_and(|run| run.stopped.is_none() && run.violation_of(self.failure).is_none())
     }

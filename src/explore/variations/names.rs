@@ -4,13 +4,13 @@
 //! cannot happen, so it would pass with the bug in place. But a fix may also keep a message from
 //! being sent in just this run. So a name is *stale* only if many fresh seeds never show it either.
 
-use elara_base::node::variant::{timer_kind, variant_of};
+use elara_base::node::variant::timer_kind;
 use elara_base::primitives::names::interned;
 use elara_base::words::join_list;
 use elara_run::options::RunOptions;
 use elara_run::report::{Exposure, RunReport};
 use elara_run::systems::System;
-use elara_run::{RunError, run_on};
+use elara_run::{RunError, has_action, run_on};
 use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::steps::plan::{MessageClass, MessageName, SYNC_WORK, Step};
 use elara_simulation::world::fault::{ConcreteFault, DropMessage, HELLO};
@@ -26,6 +26,7 @@ const ELARAS_KINDS: [&str; 4] = ["request", "reply", HELLO, MessageClass::ALL_KI
 enum Name {
     Message(&'static str),
     Timer(&'static str),
+    /// Its whole text.
     Action(&'static str),
 }
 
@@ -34,15 +35,11 @@ impl Name {
         Self::Timer(timer_kind(&format_args!("{text}")))
     }
 
-    fn of_action(text: &str) -> Self {
-        Self::Action(variant_of(&format_args!("{text}")).unwrap_or("action"))
-    }
-
     fn occurs_in(self, exposure: &Exposure) -> bool {
         match self {
             Self::Message(kind) => exposure.messages.contains_key(kind),
             Self::Timer(kind) => exposure.timers.contains_key(kind),
-            Self::Action(kind) => exposure.actions.contains_key(kind),
+            Self::Action(_) => false,
         }
     }
 
@@ -51,7 +48,7 @@ impl Name {
             Self::Message(kind) => format!("the message `{kind}`"),
             Self::Timer("") => "a timer that is no variant of an enum".to_owned(),
             Self::Timer(kind) => format!("the timer `{kind}`"),
-            Self::Action(kind) => format!("the action `{kind}`"),
+            Self::Action(text) => format!("the action `{text}`"),
         }
     }
 }
@@ -67,12 +64,25 @@ pub fn check(
     replay: &RunReport,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<(), RunError> {
-    let mut missing = names_in(&record.scenario);
-    missing.retain(|name| !name.occurs_in(&replay.exposure));
-    if missing.is_empty()
-        || !system.description().is_built_by_user()
-        || !record.scenario.has_own_nodes()
-    {
+    let scenario = &record.scenario;
+    if !system.description().is_built_by_user() || !scenario.has_own_nodes() {
+        return Ok(());
+    }
+
+    let mut missing = Vec::new();
+    for name in names_in(scenario) {
+        match name {
+            // The generators of actions tell at once which ones exist.
+            Name::Action(text) if !has_action(system, scenario, text)? => {
+                return Err(stale(&[name]));
+            }
+            Name::Message(_) | Name::Timer(_) if !name.occurs_in(&replay.exposure) => {
+                missing.push(name);
+            }
+            _ => {}
+        }
+    }
+    if missing.is_empty() {
         return Ok(());
     }
 
@@ -80,7 +90,7 @@ pub fn check(
         return Ok(());
     };
     for seed in 1..=SEEDS {
-        let without = record.scenario.without.clone();
+        let without = scenario.without.clone();
         let options = RunOptions { seed: Some(seed), without, ..RunOptions::default() };
         let run = run_on(system, &search, &options)?;
 
@@ -90,11 +100,15 @@ pub fn check(
         }
     }
 
-    let names = join_list(missing.into_iter().map(Name::phrase).collect());
-    Err(RunError::new(format!(
-        "the record names {names}, which the nodes no longer have in any of {SEEDS} runs, so it \
-         tests nothing; after a renaming, edit the record too, and after a removal, delete it"
-    )))
+    Err(stale(&missing))
+}
+
+fn stale(names: &[Name]) -> RunError {
+    let names = join_list(names.iter().map(|name| name.phrase()).collect());
+    RunError::new(format!(
+        "the record names {names}, which the nodes no longer have, so it tests nothing; after a \
+         renaming, edit the record too, and after a removal, delete it"
+    ))
 }
 
 /// The names in the steps and the faults of a scenario, each once.
@@ -105,11 +119,11 @@ fn names_in(scenario: &Scenario) -> Vec<Name> {
         }
         Step::Timer { name, .. } => Some(Name::of_timer(name)),
         Step::Stall { work, .. } if **work != *SYNC_WORK => Some(Name::of_timer(work)),
-        Step::Action { action, .. } => Some(Name::of_action(action)),
+        Step::Action { action, .. } => Some(Name::Action(action)),
         _ => None,
     });
     let in_faults = scenario.faults.iter().filter_map(|scheduled| match &scheduled.fault {
-        ConcreteFault::Action { action: Some(action), .. } => Some(Name::of_action(action)),
+        ConcreteFault::Action { action: Some(action), .. } => Some(Name::Action(action)),
         ConcreteFault::DropMessage(DropMessage { kind: Some(kind), .. }) => {
             Some(Name::Message(interned(kind)))
         }

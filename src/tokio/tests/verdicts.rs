@@ -114,10 +114,8 @@ fn invariants_see_the_state_of_the_service_which_sees_its_options() {
         .host("other", async |_| Ok(u64::MAX))
         .always("small", |nodes| nodes.iter().all(|number| *number < 3));
     cluster.expect_ok(1..=5);
-    let parts = [
-        "`small` is false as soon as all nodes have",
-        "counterexample: 4 nodes, 0 operations, 0 faults",
-    ];
+    let parts =
+        ["`small` is false from the start", "counterexample: 4 nodes, 0 operations, 0 faults"];
     expect_failure(&cluster.without("small-steps"), &parts);
 }
 

@@ -306,7 +306,7 @@ fn a_message_to_a_missing_node_is_an_error() {
     let system = opaque("own", |_| AssumesSeven { greets_all: true, requests: 0 });
     let error = run_on(&system, &scenario(3), &RunOptions::default()).unwrap_err();
     let expected = "n1 sends `hello` to `NodeId(3)`, but the ids of this run go from 0 to 2; take";
-    assert!(error.message.starts_with(expected), "{error}");
+    assert!(error.message.starts_with("with seed ") && error.message.contains(expected), "{error}");
 }
 
 #[test]

@@ -191,6 +191,11 @@ fn the_record_of_a_conditional_eventually_keeps_its_action_and_passes_after_the_
     assert_says(&failure_of(|| expect_fixed(&cluster(false), saved_file(&message))), "Not fixed");
     expect_fixed(&cluster(true), saved_file(&message));
     cluster(true).expect_ok(1..=64);
+
+    let record = std::fs::read_to_string(saved_file(&message)).unwrap();
+    let stale = saved_file(&message).replace(".json", "-stale.json");
+    std::fs::write(&stale, record.replace(r#""Propose""#, r#""Propose(1)""#)).unwrap();
+    assert_says(&failure_of(|| expect_fixed(&cluster(true), &stale)), "the action `Propose(1)`");
 }
 
 /// Serves a register after a start of 2 s, which it counts in ticks of 1 ms. The write with the
@@ -571,6 +576,44 @@ fn a_twin_is_not_among_the_nodes_that_were_judged() {
         let (judged, _) = message.split_once(" while ").unwrap();
         assert!(!judged.contains("n1"), "{message}");
     }
+}
+
+#[test]
+fn a_watchdog_is_not_taken_for_a_repair_and_a_timer_may_last_a_month() {
+    let month = Duration::from_secs(30 * 24 * 3_600);
+    let nodes = Nodes::new("node", 2, move |_| Registry { patience: month, has_evicted: false });
+    let watchdogs = Cluster::new("watchdogs", nodes).eventually("false", |_| false);
+    let run = run_of(&watchdogs, r#""recovery": "5s""#);
+    assert!(!run.violations[0].message.contains("raise `recovery`"), "{run}");
+
+    Cluster::of(1, move |_| Sleeper(month)).always("true", |_| true).expect_ok(1..=4);
+}
+
+/// Sets one timer.
+#[derive(Debug)]
+struct Sleeper(Duration);
+
+impl Node for Sleeper {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer((), self.0);
+    }
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        if self.0 == TICK {
+            ctx.send(NodeId(9), ());
+        }
+    }
+}
+
+#[test]
+fn a_message_to_nobody_does_not_hide_an_earlier_violation() {
+    let run =
+        run_of(&Cluster::of(1, |_| Sleeper(TICK)).always("false", |_| false), r#""faults": []"#);
+    let checkers: Vec<&str> = run.violations.iter().map(|found| &*found.checker).collect();
+    assert_eq!(checkers, ["false"]);
 }
 
 /// Evicts a peer for good after a silence.
