@@ -27,3 +27,31 @@
 //! The code is in `src/kit/log_format.rs`, because the journal for your own nodes uses it too.
 
 pub use elara_kit::log_format::*;
+
+#[cfg(test)]
+mod tests {
+    use elara_base::primitives::ids::Generation;
+
+    use super::*;
+
+    #[test]
+    fn a_torn_append_differs_from_a_damaged_record_that_was_synced() {
+        // Each record is appended after the one before it was synced.
+        let mut bytes = Vec::new();
+        let mut tail = LogTail::default();
+        for payload in [b"one", b"two"] {
+            let index = tail.index.next();
+            let record = RecordView { kind: 1, lag: 0, generation: Generation(1), index, payload };
+            tail = append(&mut bytes, tail, &record);
+        }
+        let replayed = |bytes: &[u8]| {
+            let mut replay = Replay::new(bytes, LogTail::default());
+            (replay.by_ref().count(), matches!(replay.end(), LogEnd::TornTail { .. }))
+        };
+
+        assert_eq!(replayed(&bytes[..bytes.len() - 1]), (1, true));
+        let payload = bytes.windows(3).position(|part| part == b"one").expect("it was appended");
+        bytes[payload] ^= 1;
+        assert_eq!(replayed(&bytes), (0, false));
+    }
+}
