@@ -396,7 +396,8 @@ macro_rules! cluster_methods {
         /// actions have happened, even none.
         ///
         /// The run ends once it has held for half a second, and one seed in eight waits for a
-        /// twelfth of `recovery` or for the nodes' timers. It is violated if that does not happen within `recovery`.
+        /// twelfth of `recovery` or for the nodes' timers. It is violated if that does not happen
+        /// within `recovery`.
         pub fn eventually<R: $crate::system::InvariantResult>(
             self,
             name: &'static str,

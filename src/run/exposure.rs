@@ -1,4 +1,5 @@
-//! The account of what some runs have tested, for tests and sweeps. It shows how much an *ok* proves.
+//! The account of what some runs have tested, for tests and sweeps. It shows how much an *ok*
+//! proves.
 //!
 //! Each count is 0 for something that the cluster declares or sets, but that has not happened. Of
 //! an unknown run, only its searches are counted.

@@ -1,4 +1,4 @@
-//! All built-in checkers by name. Scenarios, runs, `elara list` and `elara explain` share this list.
+//! All built-in checkers by name, for scenarios, runs, `elara list` and `elara explain`.
 
 use elara_checkers::{Category, RegistryEntry};
 

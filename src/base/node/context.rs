@@ -208,7 +208,8 @@ impl<'a, M, T> PartContext<'a, M, T> {
     machine_methods!(use<M, T>);
 
     /// Sends a message. The network may lose, delay, duplicate or damage it. A message to the node
-    /// itself arrives immediately after this handler. A message to a node that does not exist ends the test with an error.
+    /// itself arrives immediately after this handler. A message to a node that does not exist ends
+    /// the test with an error.
     pub fn send(&mut self, to: NodeId, message: M) {
         self.machine.effects.push(Effect::Send(to));
         self.outbox.messages.push(message);

@@ -96,8 +96,8 @@ impl Description {
         swarm_kinds(fault, self.host).iter().all(|kind| self.survives.contains(kind))
     }
 
-    /// Checks that the statements of a user's cluster about its faults fit together. `sizes` has the
-    /// number of nodes of each kind in a scenario, which may be more than the builder's.
+    /// Checks that the statements of a user's cluster about its faults fit together. `sizes` has
+    /// the number of nodes of each kind in a scenario, which may be more than the builder's.
     ///
     /// # Errors
     /// The contradiction, and its fix.

@@ -26,9 +26,9 @@ import { firstWhere } from "./dom.js";
  *   "unanswered" }} Operation
  * @typedef {{ number: number, "at-ns": number, text: string, events: number[], "is-wrong"?: boolean
  *   }} Step
- * @typedef {{ number: number | null, "at-ns": number, action: string, effects: string[], label: string |
- *   null, lane: number | null, mark: string | null, arrows: { from: number, to: number, name:
- *   string, "is-lost": boolean, "sent-row": number }[], repeats: boolean, conditions: { lane:
+ * @typedef {{ number: number | null, "at-ns": number, action: string, effects: string[], label:
+ *   string | null, lane: number | null, mark: string | null, arrows: { from: number, to: number,
+ *   name: string, "is-lost": boolean, "sent-row": number }[], repeats: boolean, conditions: { lane:
  *   number, kind: string, text: string }[] }} StepRow
  * @typedef {{ rows: StepRow[], states: StateChange[] }} StepTable
  * @typedef {{ lanes: { name: string, group?: string }[], "length-ns": number, "focus-ns": number,

@@ -39,8 +39,8 @@ pub fn description() -> Description {
         promises: Some(vec!["linearizability", "progress"]),
         invariants: &["no-lost-update", "convergence", "clock-condition"],
         relies_on: vec![Assumption::FixedMembers, Assumption::NoWipedDisks],
-        // All faults except those that lose synced data: two majorities may share only the replica that
-        // has lost it.
+        // All faults except those that lose synced data: two majorities may share only the replica
+        // that has lost it.
         survives: [
             SwarmKind::PARTITIONS,
             &[SwarmKind::Link, SwarmKind::SlowLink, SwarmKind::DropMessage],
