@@ -61,6 +61,7 @@ pub struct SweepOptions {
     /// Patterns to switch off, in addition to those of the scenario.
     pub without: Vec<String>,
     /// The annotations of the scenario's file, such as the verdict that it expects.
+    #[doc(hidden)]
     pub annotations: Annotations,
     /// The sweep ends after this many new failing seeds; `None`: no limit.
     pub failures_max: Option<NonZeroU64>,
