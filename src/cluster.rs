@@ -17,11 +17,12 @@ use elara_base::system::{DEFAULT_DESCRIPTION, Description, NodeConfig, SystemCon
 use elara_checkers::invariant::{Invariant, InvariantResult, NodeStates, StateFormat};
 use elara_checkers::{Checker, When};
 use elara_run::default_scenario::default_scenario;
-use elara_run::systems::System;
+use elara_run::systems::{HostResult, PlannedRun, Simulate, System};
 use elara_scenario::{Scenario, ScenarioError};
 
 use crate::definition::{Definition, Operations};
 use crate::nodes::{CodeId, NodeCount, Nodes, ProcessFactory};
+use crate::sandboxed::{self, SandboxedCode};
 
 /// The faults of the asynchronous model.
 const DEFAULT_FAULTS: [Fault; 3] = [Fault::Partition, Fault::Link, Fault::Pause];
@@ -200,6 +201,15 @@ impl<N: Node> System for Cluster<N> {
         let config = Arc::new(config);
         let kinds = (0..).zip(&self.kinds).map(|(group, build)| build(&config, GroupId(group)));
         Box::new(NodeHost::of_kinds(kinds.collect(), kind_of, self.messages))
+    }
+
+    fn around_run(&self, planned: &PlannedRun<'_>, run: Simulate<'_>) -> HostResult {
+        let types = self.definition.node_types().iter().map(|&(id, _)| id).collect();
+        SandboxedCode { types, fixtures: &[], around: &|run| run() }.run(planned, run)
+    }
+
+    fn leaks(&self) -> Vec<String> {
+        sandboxed::leaks()
     }
 
     fn checkers(&self, _: &SystemConfig) -> Vec<Box<dyn Checker>> {

@@ -268,6 +268,10 @@ impl Definition {
         }
     }
 
+    pub(crate) fn node_types(&self) -> &[NodeType] {
+        &self.node_types
+    }
+
     #[must_use]
     pub fn invariants(&self) -> &[Invariant] {
         &self.invariants

@@ -60,6 +60,7 @@
 mod cluster;
 mod definition;
 mod nodes;
+mod sandboxed;
 
 pub use crate::cluster::Cluster;
 pub use crate::nodes::Nodes;
@@ -70,9 +71,10 @@ pub mod internal {
     pub use elara_base::system::{OptionKind, SWITCH, SessionSupport};
     pub use elara_explore::testing::expect_ok_for;
     pub use elara_run::default_scenario::parse as parse_default_scenario;
-    pub use elara_run::systems::{HostRecord, HostResult, PlannedRun, Simulate};
+    pub use elara_run::systems::{HostResult, PlannedRun, Simulate};
 
     pub use crate::definition::Definition;
+    pub use crate::sandboxed::{SandboxedCode, leaks};
 }
 
 /// The imports for a node, its system and its checkers: `use elara::prelude::*;`.

@@ -25,6 +25,7 @@ pub mod script;
 pub mod state;
 pub mod tap;
 pub mod timers;
+pub mod turn;
 pub mod unsynced;
 pub mod variant;
 
@@ -88,7 +89,7 @@ pub trait Node: Sized + 'static {
     /// The messages between nodes. They move from the sender to the receiver without encoding.
     type Message: Clone + fmt::Debug + 'static;
     /// The identity of a timer: setting an equal value again reschedules the timer.
-    type Timer: Copy + Ord + fmt::Debug + Hash + 'static;
+    type Timer: Clone + Ord + fmt::Debug + Hash + 'static;
 
     /// The node starts, for the first time or after a crash. Only the disk's contents survive a
     /// crash.

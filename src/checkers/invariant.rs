@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use elara_base::node::hosted::panic_text;
 use elara_base::node::mistake::Mistake;
+use elara_base::node::turn;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
@@ -292,7 +293,12 @@ pub(super) struct InvariantChecker {
 
 /// Calls the closure of the invariant `name`. A panic, such as a failed `assert!`, means that it is
 /// false; the panic's message becomes the problem.
-fn problem_of(name: &str, condition: &mut Condition, nodes: NodeStates<'_, ()>) -> Option<String> {
+fn problem_of(
+    name: &'static str,
+    condition: &mut Condition,
+    nodes: NodeStates<'_, ()>,
+) -> Option<String> {
+    turn::enter_invariant(name);
     catch_unwind(AssertUnwindSafe(|| condition(nodes))).unwrap_or_else(|panic| {
         if let Some(Mistake(text)) = panic.downcast_ref() {
             Mistake::raise(format!("the invariant `{name}` makes no sense: {text}"));

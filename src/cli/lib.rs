@@ -50,6 +50,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use clap::FromArgMatches;
+use elara_explore::testing::COMMAND_LINE;
 use elara_report::Exit;
 use elara_run::RunError;
 use elara_run::systems::System;
@@ -100,7 +101,7 @@ pub fn main_with_scenarios(
         Ok(Arguments { command: None, .. }) => print_help(program::command(name, &shipped)),
         Ok(Arguments { command: Some(command), color, trust }) => {
             let program = Program {
-                name: program::invocation(),
+                name: COMMAND_LINE.get_or_init(program::invocation),
                 systems,
                 shipped,
                 server_files,

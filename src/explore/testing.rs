@@ -14,7 +14,7 @@ use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
 use std::slice;
 use std::sync::Arc;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use std::{env, fs};
 
@@ -39,7 +39,7 @@ use crate::failure_text::announcement;
 use crate::seeds::{SEEDS_MAX, Seeds};
 use crate::summary::{Stopped, UnknownReason};
 use crate::sweep::{Findings, SweepObserver, SweepOptions, is_run_twice, search};
-pub use crate::testing::counterexample::ShrinkBudget;
+pub use crate::testing::counterexample::{ShrinkBudget, save_fatal_run};
 use crate::testing::counterexample::{explain_run, save};
 pub use crate::testing::regressions::{expect_fixed, record_files};
 
@@ -51,6 +51,9 @@ const RECORD_VARIABLE: &str = "ELARA_RECORD";
 
 /// The environment variable with the command that starts the command line of the user's crate.
 pub const COMMAND_VARIABLE: &str = "ELARA_COMMAND";
+
+/// The command that starts this process again, if it is a command line of elara, and not a test.
+pub static COMMAND_LINE: OnceLock<&str> = OnceLock::new();
 
 /// The folder for recorded failures.
 pub const FOLDER: &str = "target/elara";

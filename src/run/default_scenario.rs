@@ -16,7 +16,7 @@ use elara_simulation::inspection::NodeTimes;
 use serde_json::{Value, json};
 
 use crate::options::RunOptions;
-use crate::systems::System;
+use crate::systems::{PlannedRun, System};
 use crate::{simulation_options, system_config};
 
 /// The times that are assumed for nodes that set no timer.
@@ -72,7 +72,7 @@ pub fn default_scenario(system: &dyn System) -> Result<Scenario, ScenarioError> 
     calm["network"]["loss"] = 0.into();
     calm["duration"] = "10m".into();
     let calm = parse(system, calm, &changes_of_nodes(changes))?;
-    if let Some(first_update) = simulation(system, &calm).measure_first_update()
+    if let Some(first_update) = measuring_run(system, &calm, Simulation::measure_first_update)
         && first_update > timeout_of(times) * FIRST_UPDATE_TIMEOUTS_MAX
     {
         times.first_reaction = first_update;
@@ -132,15 +132,31 @@ fn measure(
     if load == Load::None {
         scenario.workload.clients.clear();
     }
-    Ok(simulation(system, &scenario).measure_times())
+    Ok(measuring_run(system, &scenario, Simulation::measure_times))
 }
 
-/// A simulation without checkers.
-fn simulation(system: &dyn System, scenario: &Scenario) -> Simulation {
-    let config = system_config(scenario, &[]).expect("no pattern is off");
-    let options = simulation_options(system, scenario, &RunOptions::default());
-    let checkers = Checkers::new(CheckerOptions::new(scenario.cluster.size()));
-    Simulation::with_host(options, system.host(config), checkers)
+/// Passes a simulation without checkers to `measure`, in the surroundings of any other run. If this
+/// machine cannot make the run, the result is `None`, and the real runs will report why.
+fn measuring_run<T: Send>(
+    system: &dyn System,
+    scenario: &Scenario,
+    measure: fn(Simulation) -> Option<T>,
+) -> Option<T> {
+    let config = &system_config(scenario, &[]).expect("no pattern is off");
+    let options = &RunOptions::default();
+    let seed = scenario.seed;
+    let planned =
+        PlannedRun { scenario, options, seed, config, fault_kinds: &[], is_measuring: true };
+
+    let mut result = None;
+    let mut run = || {
+        let options = simulation_options(system, scenario, options);
+        let checkers = Checkers::new(CheckerOptions::new(scenario.cluster.size()));
+        result = measure(Simulation::with_host(options, system.host(config.clone()), checkers));
+        Ok(())
+    };
+    system.around_run(&planned, &mut run).ok()?;
+    result
 }
 
 /// The changes that can alter the timers, and those that a promise of the cluster may need.

@@ -194,7 +194,7 @@ pub fn run_valid(
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<RunReport, RunError> {
     let ((mut report, mistake), host) =
-        with_simulation(system, scenario, options, stop, |simulation, context| {
+        with_simulation(system, scenario, options, |simulation, context| {
             let mut outcome = simulation.run_with_progress(&mut |now| {
                 options.progress.reached(now);
                 continue_unless(stop())
@@ -307,15 +307,14 @@ pub fn detach_at<T: Send>(
     scenario: &Scenario,
     machine: &str,
     time: Instant,
-    debug: impl FnOnce(Option<Detached>) -> T + Send,
+    mut debug: impl FnMut(Option<Detached>) -> T + Send,
 ) -> Result<T, RunError> {
     let options = &RunOptions::default();
-    let (result, _) =
-        with_simulation(system, scenario, options, &|| false, |simulation, context| {
-            // A swarm may have left some machines out.
-            let index = machine_names(context.scenario).iter().position(|name| name == machine);
-            debug(index.and_then(|index| simulation.detach_at(NodeId(index as u32), time)))
-        })?;
+    let (result, _) = with_simulation(system, scenario, options, |simulation, context| {
+        // A swarm may have left some machines out.
+        let index = machine_names(context.scenario).iter().position(|name| name == machine);
+        debug(index.and_then(|index| simulation.detach_at(NodeId(index as u32), time)))
+    })?;
     Ok(result)
 }
 
@@ -352,18 +351,17 @@ pub fn disks_of(
     let violation = first.map_or(end, |violation| violation.found.at);
 
     let capture = |simulation: Simulation, _: RunContext<'_>| simulation.disks(violation, end);
-    let (disks, _) = with_simulation(system, scenario, &options, &|| false, capture)?;
+    let (disks, _) = with_simulation(system, scenario, &options, capture)?;
     Ok(disks)
 }
 
 /// Makes the choices of one seed, and passes its simulation to `then`, inside
-/// [`System::around_run`]. `stop` can end a throwaway run that the system makes first.
+/// [`System::around_run`]. The system may have that done twice.
 fn with_simulation<T: Send>(
     system: &dyn System,
     scenario: &Scenario,
     options: &RunOptions,
-    stop: &(dyn Fn() -> bool + Sync),
-    then: impl FnOnce(Simulation, RunContext<'_>) -> T + Send,
+    mut then: impl FnMut(Simulation, RunContext<'_>) -> T + Send,
 ) -> Result<(T, HostRecord), RunError> {
     let seed = options.seed.unwrap_or(scenario.seed);
     let without = scenario.patterns_off_with(&options.without);
@@ -380,24 +378,23 @@ fn with_simulation<T: Send>(
     let scheduled = experiment.scenario.faults.iter().map(|scheduled| scheduled.fault.kind());
     let fault_kinds: Vec<_> = scheduled.chain(experiment.possible_kinds.iter().copied()).collect();
 
-    let throwaway_run = &|| {
-        let RunOptions { seed, ref without, events_max, .. } = *options;
-        let plain =
-            RunOptions { seed, without: without.clone(), events_max, ..RunOptions::default() };
-        let run = |simulation: Simulation, _: RunContext<'_>| {
-            simulation.run_with_progress(&mut |_| continue_unless(stop()))
-        };
-        _ = draw().and_then(|experiment| simulate(system, experiment, config, &plain, run));
+    let planned = PlannedRun {
+        scenario,
+        options,
+        seed,
+        config,
+        fault_kinds: &fault_kinds,
+        is_measuring: false,
     };
-    let planned =
-        PlannedRun { scenario, options, seed, config, fault_kinds: &fault_kinds, throwaway_run };
 
+    let mut unused = Some(experiment);
     let mut result = None;
-    let run = || {
-        result = Some(simulate(system, experiment, config, options, then)?);
+    let mut run = || {
+        let experiment = unused.take().map_or_else(draw, Ok)?;
+        result = Some(simulate(system, experiment, config, options, &mut then)?);
         Ok(())
     };
-    let host = system.around_run(&planned, Box::new(run))?;
+    let host = system.around_run(&planned, &mut run)?;
     Ok((result.expect("the system has made the run"), host))
 }
 

@@ -60,7 +60,10 @@ impl Pool {
         thread::scope(|scope| {
             let start_worker = |_: &u64| {
                 let results = results.clone();
+                // The harness names a thread after its test, and a failure names that test.
+                let name = thread::current().name().unwrap_or("main").to_owned();
                 thread::Builder::new()
+                    .name(name)
                     .stack_size(STACK_BYTES)
                     .spawn_scoped(scope, move || queue.run_worker(work, &results))
                     .is_ok()

@@ -110,8 +110,7 @@ impl<'a> Repeater<'a> {
             uncontrolled_sources(|| self.find_difference(run))
         } else {
             let found = self.find_difference(run);
-            let usual_sources = self.system.leaks().into_iter().map(String::from).collect();
-            (found, usual_sources)
+            (found, self.system.leaks())
         };
 
         let rare = || format!("the difference is intermittent: {RUNS} more runs were identical");

@@ -56,9 +56,9 @@ pub trait System: Sync {
         run().map(|()| HostRecord::default())
     }
 
-    /// The usual reasons why two runs of its nodes differ, each with its remedy.
+    /// The likely reasons why this thread's latest runs of its nodes differ, with their remedies.
     #[doc(hidden)]
-    fn leaks(&self) -> Vec<&'static str> {
+    fn leaks(&self) -> Vec<String> {
         Vec::new()
     }
 
@@ -107,12 +107,12 @@ pub struct PlannedRun<'a> {
     pub config: &'a SystemConfig,
     /// The kinds of faults that it has, or may have with another seed.
     pub fault_kinds: &'a [FaultKind],
-    /// Makes the same run once more, and keeps nothing of it.
-    pub throwaway_run: &'a (dyn Fn() + Sync),
+    /// Whether it only shows the times of the nodes, for the default scenario.
+    pub is_measuring: bool,
 }
 
-/// Simulates a [`PlannedRun`].
-pub type Simulate<'a> = Box<dyn FnOnce() -> Result<(), RunError> + Send + 'a>;
+/// Simulates a [`PlannedRun`]. The result of the latest call counts.
+pub type Simulate<'a> = &'a mut (dyn FnMut() -> Result<(), RunError> + Send);
 
 /// The result of [`System::around_run`].
 pub type HostResult = Result<HostRecord, RunError>;

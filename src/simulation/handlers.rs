@@ -14,6 +14,7 @@ use elara_base::node::effects::Effect;
 use elara_base::node::host::Input;
 use elara_base::node::script::RETURNED;
 use elara_base::node::timers::TimerKey;
+use elara_base::node::turn::{Code, begin_acting};
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::time::Instant;
 use elara_base::primitives::traced::Traced;
@@ -485,7 +486,11 @@ impl Simulation {
     pub(super) fn start_node(&mut self, node: NodeId) {
         let machine = &mut self.machines[node.index()];
         assert!(!machine.is_up, "only a stopped process is started");
-        run_node_code(node, || self.host.start(node));
+        self.clocks.start(node, std::mem::take(&mut machine.needs_boot), self.now);
+        run_node_code(node, || {
+            let _turn = begin_acting(node, self.clocks.line(node), self.now, || Code::Factory);
+            self.host.start(node);
+        });
 
         machine.incarnation += 1;
         machine.disk_has_failed = false;
@@ -497,13 +502,11 @@ impl Simulation {
         let incarnation = machine.incarnation;
         let last_stop_event = machine.last_stop_event;
         let stopped_by = machine.stopped_by.take();
-        let needs_boot = std::mem::take(&mut machine.needs_boot);
         let version = machine.installed_version;
         let is_upgraded = machine.version != version;
         machine.version = version;
         // The fault that stopped this node is over, unless it keeps another node down.
         self.end_span_if_all_up(stopped_by);
-        self.clocks.start(node, needs_boot, self.now);
 
         let start_cause = if self.cause == NO_CAUSE { last_stop_event } else { self.cause };
         if is_upgraded {

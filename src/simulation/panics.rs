@@ -1,8 +1,8 @@
 //! Turns a panic in node code into a verdict.
 //!
 //! Node code is more than the handlers: the event loop also calls the `Hash`, `Clone` and `Drop` of
-//! messages. All of these calls go through [`run_node_code`], which records the node and costs two
-//! stores. The whole event loop runs inside [`catch_node_panic`]: one `catch_unwind` for each run,
+//! messages. All of these calls go through [`run_node_code`], which records the node, and is
+//! cheap. The whole event loop runs inside [`catch_node_panic`]: one `catch_unwind` for each run,
 //! not for each message. A panic outside node code is a bug in elara or a checker, and is passed
 //! on.
 
@@ -14,6 +14,7 @@ use std::sync::Once;
 use elara_base::node::effects::Effect;
 use elara_base::node::hosted::panic_text;
 use elara_base::node::mistake::Mistake;
+use elara_base::node::turn;
 use elara_base::primitives::ids::NodeId;
 
 use crate::Simulation;
@@ -63,6 +64,7 @@ impl Simulation {
 /// Runs code for whose panics this node is to blame.
 #[inline]
 pub(super) fn run_node_code<R>(node: NodeId, run: impl FnOnce() -> R) -> R {
+    let _turn = turn::begin_auxiliary(node);
     RUNNING.set(Some(node));
     let result = run();
     RUNNING.set(None);
@@ -102,6 +104,7 @@ fn install_hook() {
             // Where panics cannot be caught (WebAssembly), the printed message is all that remains.
             if RUNNING.get().is_some() && cfg!(panic = "unwind") {
                 BACKTRACE.set(WANTS_BACKTRACE.get().then(Backtrace::force_capture));
+                turn::note_panic(info);
                 LOCATION.set(info.location().map(ToString::to_string));
             } else {
                 previous(info);

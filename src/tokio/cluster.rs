@@ -5,16 +5,14 @@
 //! cluster is traced already.
 
 use std::any::TypeId;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, Once, OnceLock};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
 
 use elara::checker::{Checker, When};
 use elara::internal::{
-    Definition, HostRecord, HostResult, PlannedRun, Simulate, parse_default_scenario,
+    Definition, HostResult, PlannedRun, SandboxedCode, Simulate, leaks, parse_default_scenario,
 };
 use elara::run::RunError;
 use elara::scenario::{Scenario, ScenarioError};
@@ -39,7 +37,7 @@ use crate::node::{AsyncNode, HostCode};
 use crate::returns::MainReturns;
 use crate::view::View;
 use crate::{
-    ClientContext, HostContext, IntoReply, NodeId, Operation, Result, ScriptContext, sandbox,
+    ClientContext, HostContext, IntoReply, NodeId, Operation, Result, ScriptContext, confinement,
 };
 
 const DEFAULT_FAULTS: [Fault; 6] = [
@@ -91,7 +89,6 @@ pub fn service<S: 'static>(
             skips_destructors: false,
         },
         fixtures: Vec::new(),
-        turn_time_max: sandbox::TURN_TIME_MAX,
         other_mains: Vec::new(),
         log_level: LevelFilter::INFO,
         tracer: None,
@@ -110,9 +107,6 @@ pub struct Cluster<S = (), V = S> {
     pub(crate) definition: Definition,
     pub(crate) service: HostCode,
     fixtures: Vec<PathBuf>,
-    /// The real time after which a node that stays in one turn is stuck. Our own tests shorten it.
-    #[doc(hidden)]
-    pub turn_time_max: Duration,
     pub(crate) closures: Vec<Closure>,
     /// The code of each of the description's other hosts.
     other_mains: Vec<Main>,
@@ -237,7 +231,6 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
             definition: self.definition,
             service: HostCode { view: Some(View::new(view)), ..self.service },
             fixtures: self.fixtures,
-            turn_time_max: self.turn_time_max,
             closures: self.closures,
             other_mains: self.other_mains,
             log_level: self.log_level,
@@ -311,7 +304,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         V: fmt::Debug,
     {
         self.definition.add_invariant(Invariant::new(name, when, move |nodes| {
-            let result = sandbox::without_clock(|| holds(nodes)).ok_or(READS_CLOCK)?;
+            let result = confinement::without_clock(|| holds(nodes)).ok_or(READS_CLOCK)?;
             result.problem().map_or(Ok(()), Err)
         }));
         self.show_state()
@@ -383,31 +376,6 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     fn has_scripts(&self) -> bool {
         self.description().other_hosts.iter().any(|host| host.is_script)
     }
-
-    /// Makes one throwaway run for each service, so that lazy statics are initialised. A static
-    /// with a `HashMap` changes the hash seeds of all later maps in the run that builds it, so that
-    /// run would not repeat.
-    fn warm_up(&self, planned: &PlannedRun<'_>) {
-        static FIRST_RUNS: Mutex<BTreeMap<Vec<Closure>, Arc<Once>>> = Mutex::new(BTreeMap::new());
-
-        // A service is identified by its closures. Other threads that test it wait for this run.
-        let mut first_runs = FIRST_RUNS.lock().expect("nothing panics while it has the lock");
-        let first_run = Arc::clone(
-            first_runs.entry(self.closures.clone()).or_insert_with(|| Once::new().into()),
-        );
-        drop(first_runs);
-        first_run.call_once_force(|_| self.in_sandbox(planned.seed, planned.throwaway_run));
-    }
-
-    /// Calls `run` on a new thread whose randomness and clocks are simulated, and whose `tracing`
-    /// events go to the nodes' logs.
-    fn in_sandbox(&self, seed: u64, run: impl FnOnce() + Send) {
-        // Run the self-test now, because it starts threads, which a node may not do.
-        sandbox::is_available();
-        let log = self.log.get_or_init(|| NodeLog::simulated(self.log_level));
-        let run = || dispatcher::with_default(log, run);
-        sandbox::enclose(seed, &self.fixtures, self.turn_time_max, run);
-    }
 }
 
 impl<S: 'static, V: 'static> System for Cluster<S, V> {
@@ -441,10 +409,14 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
             return tracer.kernel.around_run(planned, run);
         }
 
-        self.warm_up(planned);
-        let mut result = Ok(());
-        self.in_sandbox(planned.seed, || result = run());
-        result.map(|()| HostRecord::default())
+        // The events of `tracing` go to the nodes' logs.
+        let log = self.log.get_or_init(|| NodeLog::simulated(self.log_level));
+        let code = SandboxedCode {
+            types: self.closures.iter().map(|closure| closure.id).collect(),
+            fixtures: &self.fixtures,
+            around: &|run| dispatcher::with_default(log, run),
+        };
+        code.run(planned, run)
     }
 
     /// The checkers of one run: that no node ends with an error, that main functions return where
@@ -483,15 +455,17 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
     }
 
     /// The sources of nondeterminism that the simulation cannot control, each with its remedy.
-    fn leaks(&self) -> Vec<&'static str> {
-        sandbox::leaks()
+    fn leaks(&self) -> Vec<String> {
+        let mut all = leaks();
+        all.extend(confinement::LEAKS.map(String::from));
+        all
     }
 
     /// A warning for the user if this computer runs the nodes only with a restriction.
     fn machine_notice(&self) -> Option<&'static str> {
         match &self.tracer {
             Some(tracer) => tracer.kernel.machine_notice(),
-            None => (!sandbox::is_available()).then_some(
+            None => (!elara_sandbox::is_available()).then_some(
                 "elara cannot override the C library here, so `HashMap` order, `rand` and \
                 `std::time` do not repeat, and idle time is slower; that needs Linux with glibc",
             ),

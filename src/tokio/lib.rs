@@ -49,6 +49,8 @@ pub use crate::production::{fs, net, signal, task};
 #[cfg(feature = "simulation")]
 mod cluster;
 #[cfg(feature = "simulation")]
+mod confinement;
+#[cfg(feature = "simulation")]
 pub mod fs;
 #[cfg(feature = "simulation")]
 mod host;
@@ -70,8 +72,6 @@ mod preemption;
 mod process;
 #[cfg(feature = "simulation")]
 mod runtime;
-#[cfg(feature = "simulation")]
-mod sandbox;
 #[cfg(feature = "simulation")]
 mod returns;
 #[cfg(feature = "simulation")]

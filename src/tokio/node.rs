@@ -25,21 +25,23 @@ use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::hosted::panic_text;
 use elara_base::node::intervention::{Intervention, InterventionOrder, InterventionResult};
 use elara_base::node::kernel::{KernelHooks, Orphan};
-use elara_base::node::{Node, Reply, Request};
+use elara_base::node::{Node, Reply, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::time::{LocalTime, WallTime};
+use elara_base::primitives::time::LocalTime;
+use elara_sandbox::EscapeSite;
 use elara_tcp::address::IpHost;
 use elara_tcp::orphan::OrphanedConnection;
 use elara_tcp::packet::Packet;
 use tokio::task::spawn_local;
 
+use crate::confinement::{complaint, confined};
 use crate::host::{Execute, HostContext, Main, StateSlot};
 use crate::jobs::JobQueue;
 use crate::network::Network;
 use crate::process::Process;
 use crate::runtime::NodeRuntime;
 use crate::view::View;
-use crate::{log, panics, sandbox, script};
+use crate::{log, panics, script};
 
 /// Time must pass between two turns, even if a deadline is already due.
 const TIMER_DELAY_MIN: Duration = Duration::from_micros(1);
@@ -65,8 +67,8 @@ pub(crate) struct AsyncNode {
     view: Option<Box<dyn Any>>,
     /// The reason of the last reply, if that was an error.
     last_error: Rc<Cell<Option<&'static str>>>,
-    /// The clocks in the last turn.
-    clocks: (LocalTime, WallTime),
+    /// Its attempt to use the real machine, if that has ended it.
+    escape: Option<EscapeSite>,
     /// The faults that pause the process now.
     pauses: Vec<u32>,
     /// The requests that have arrived during a pause.
@@ -91,7 +93,7 @@ impl AsyncNode {
             runtime: None,
             state: StateSlot::default(),
             last_error: Rc::default(),
-            clocks: (LocalTime::ZERO, WallTime::ZERO),
+            escape: None,
             pauses: Vec::new(),
             waiting_requests: Vec::new(),
             must_stop: false,
@@ -158,9 +160,8 @@ impl AsyncNode {
         }
 
         panics::install_hook();
-        let Self { process, runtime, clocks, code, state, view, .. } = self;
+        let Self { process, runtime, code, state, view, .. } = self;
         let now = ctx.now();
-        *clocks = (now, ctx.wall_clock().time);
 
         let run_tasks = || {
             let seed = || Machine::current(|machine| machine.random().word());
@@ -175,10 +176,14 @@ impl AsyncNode {
         };
 
         // The time of tokio's next timer or a panic, and the first *escape*: see `run_code`.
-        let outcome = log::capture(ctx.machine(), || run_code(process, *clocks, run_tasks));
+        let outcome = log::capture(ctx.machine(), || run_code(process, run_tasks));
         let mut next = match outcome {
             // An escape also fails its call, so a panic or an error may only be its consequence.
-            (_, Some(escape)) => return process.fail(escape, ctx.machine()),
+            (_, Some(site)) => {
+                process.fail(&complaint(&site.escape), ctx.machine());
+                self.escape = Some(site);
+                return;
+            }
             (Err(panic), None) => panic::resume_unwind(Box::new(panic)),
             // The process has exited.
             (Ok(None), None) => return,
@@ -298,6 +303,14 @@ impl KernelHooks<Self> for AsyncNode {
         self.process.network().close_all().into_iter().map(OrphanedConnection::boxed).collect()
     }
 
+    /// Names the function that has used the real machine. That depends on the build, so it is not
+    /// part of the trace.
+    fn symptoms(&self, _: LocalTime) -> Option<Symptoms> {
+        let site = self.escape.as_ref()?;
+        let state = format!("{} {}", site.escape, site.place());
+        Some(Symptoms { state, has_ended: true, ..Symptoms::default() })
+    }
+
     /// The state that invariants see: the test's view of it, or else the value that the service has
     /// returned. `None` while the service is starting.
     fn memory(&self) -> Option<&dyn Any> {
@@ -325,21 +338,20 @@ impl Drop for AsyncNode {
         if self.code.skips_destructors {
             std::mem::forget((runtime, state));
         } else {
-            _ = run_code(&self.process, self.clocks, || runtime.shut_down(state));
+            _ = run_code(&self.process, || runtime.shut_down(state));
         }
     }
 }
 
-/// Runs code of a process with these clock readings. Returns its result or its first panic, and a
-/// description of its first *escape*, an attempt to use the real machine. Once the process has
-/// exited, only an earlier panic counts. Without one, the result is `None`.
+/// Runs code of a process. Returns its result or its first panic, and its first *escape*, an
+/// attempt to use the real machine. Once the process has exited, only an earlier panic counts.
+/// Without one, the result is `None`.
 fn run_code<R>(
     process: &Arc<Process>,
-    (now, wall): (LocalTime, WallTime),
     run: impl FnOnce() -> R,
-) -> (Result<Option<R>, String>, Option<&'static str>) {
-    let (result, escape) =
-        process.enter(|| sandbox::enter(now, wall, || panic::catch_unwind(AssertUnwindSafe(run))));
+) -> (Result<Option<R>, String>, Option<EscapeSite>) {
+    let (result, conduct) =
+        process.enter(|| confined(|| panic::catch_unwind(AssertUnwindSafe(run))));
     if process.has_exited() {
         return (panics::take().map_or(Ok(None), Err), None);
     }
@@ -349,8 +361,8 @@ fn run_code<R>(
     let result = match (panics::take(), result) {
         (Some(message), _) => Err(message),
         (None, Err(panic)) => Err(panic_text(&*panic).to_owned()),
-        (None, Ok(_)) if sandbox::has_unwound() => Err(panics::HIDDEN_MESSAGE.to_owned()),
+        (None, Ok(_)) if conduct.has_unwound => Err(panics::HIDDEN_MESSAGE.to_owned()),
         (None, Ok(result)) => Ok(Some(result)),
     };
-    (result, escape)
+    (result, conduct.escape)
 }

@@ -2,7 +2,7 @@
 //!
 //! tokio catches them, so a panic hook must see them first. (Its `UnhandledPanic::ShutdownRuntime`
 //! aborts if the tasks that it drops wake each other.) A service may set a hook that never calls
-//! ours. Then the [`sandbox`] still sees that the stack unwinds.
+//! ours. Then the sandbox still sees that the stack unwinds.
 
 use std::cell::Cell;
 use std::panic::{self, PanicHookInfo};
@@ -12,7 +12,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use elara_base::node::hosted::panic_text;
 
 use crate::process::Process;
-use crate::sandbox;
 
 /// The text that stands in for the message of a panic that our hook has not seen.
 pub(crate) const HIDDEN_MESSAGE: &str = "the service's own panic hook has taken the message; \
@@ -90,11 +89,10 @@ fn record(panic: &PanicHookInfo<'_>, process: &Process) -> bool {
     let latest = LATEST_PANIC.replace(panic.to_string().replace('\n', " "));
     // Rust is about to abort the whole program, so explain why first.
     if message == DOUBLE_PANIC {
-        let name = process.host.name();
-        sandbox::abort_tests(&match FIRST_PANIC.take() {
-            Some(first) => format!("{name} panicked ({first}), and then a destructor {latest}"),
+        elara_sandbox::end_process(&match FIRST_PANIC.take() {
+            Some(first) => format!("has panicked ({first}), and then a destructor {latest}"),
             None => format!(
-                "two destructors of {name} panic when it stops; the second {latest}. A real crash \
+                "has two destructors that panic when it stops; the second {latest}. A real crash \
                  runs none: add `.skip_destructors()` to the cluster"
             ),
         });

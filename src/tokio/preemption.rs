@@ -18,7 +18,7 @@ use elara_base::primitives::random::{Purpose, Stream};
 use tokio::runtime::Builder;
 use tokio::task::coop;
 
-use crate::sandbox;
+use crate::confinement;
 
 /// The operations that tokio allows in one poll.
 const BUDGET: u64 = 128;
@@ -42,7 +42,7 @@ pub(crate) fn seed_runtime(builder: &mut Builder, seed: u64, is_fifo: bool) {
     builder.on_after_task_poll(|_| {
         // A task that has used up tokio's whole budget by itself may be in a busy loop.
         if !IS_PREEMPTED.take() && !coop::has_budget_remaining() {
-            sandbox::count_busy_poll();
+            confinement::count_busy_poll();
         }
     });
     if is_fifo {

@@ -18,9 +18,9 @@ use elara_base::primitives::names::interned;
 use elara_base::words::log_lines::masked;
 use tokio::sync::oneshot;
 
+use crate::HostContext;
 use crate::jobs::{Fsyncs, Job, JobQueue, Sequence};
 use crate::network::Network;
-use crate::{HostContext, sandbox};
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Process>>> = const { RefCell::new(None) };
@@ -154,7 +154,7 @@ impl Process {
     /// the process has tried to use the real machine (an *escape*), the node reports that instead.
     pub fn exit(&self, error: &str) {
         // The error may only be the consequence of an escape, which the node reports.
-        if sandbox::has_escaped() || !self.end() {
+        if elara_sandbox::has_escaped() || !self.end() {
             return;
         }
 

@@ -1,6 +1,6 @@
 //! The tokio runtime of a node, driven in turns. A turn runs its tasks until all of them wait.
 //!
-//! In the [`sandbox`], tokio reads the node's clock as it would read a real one. A turn ends when
+//! In the sandbox, tokio reads the node's clock as it would read a real one. A turn ends when
 //! tokio tries to sleep, and the length of that sleep gives the time of the next turn.
 //!
 //! Without the sandbox, tokio's clock is paused and each turn advances it. The next deadline is
@@ -16,7 +16,6 @@ use elara_base::primitives::time::LocalTime;
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
 use crate::preemption::seed_runtime;
-use crate::sandbox;
 
 /// The resolution of tokio's timers.
 const TICK: Duration = Duration::from_millis(1);
@@ -61,7 +60,7 @@ impl NodeRuntime {
     pub fn new(seed: u64, is_fifo: bool, now: LocalTime) -> Self {
         // Without the sandbox, tokio would read the real clock. So its clock is paused, and
         // advanced by hand.
-        let is_paused = !sandbox::is_active();
+        let is_paused = !elara_sandbox::is_active();
         let mut builder = Builder::new_current_thread();
         builder.enable_time().start_paused(is_paused);
         seed_runtime(&mut builder, seed, is_fifo);

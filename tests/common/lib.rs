@@ -74,6 +74,21 @@ pub fn failure_of(test: impl FnOnce()) -> String {
     *panic.downcast::<String>().expect("a message that was put together")
 }
 
+/// Runs the current test again in a process of its own, where it calls `test`. Expects that process
+/// to fail, and returns its standard error. `variables` are added to its environment.
+pub fn failure_alone(test: impl FnOnce(), variables: &[(&str, &str)]) -> String {
+    if std::env::var_os("IS_CHILD").is_some() {
+        test();
+        std::process::exit(0);
+    }
+
+    let mut child = Command::new(std::env::current_exe().unwrap());
+    child.args([std::thread::current().name().unwrap(), "--exact", "--nocapture"]);
+    let output = child.env("IS_CHILD", "").envs(variables.iter().copied()).output().unwrap();
+    assert!(!output.status.success(), "the test passes:\n{}", stderr(&output));
+    stderr(&output)
+}
+
 /// The file in which a failed test has saved its run.
 pub fn saved_file(message: &str) -> &str {
     let (_, rest) = message.split_once("\nsaved: ").unwrap_or_else(|| panic!("{message}"));

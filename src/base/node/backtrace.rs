@@ -1,21 +1,24 @@
-//! The backtrace of a panic in a node.
+//! The backtrace of a panic, a crash or a forbidden call in a node.
 //!
 //! It has dozens of frames of elara, of tokio and of the standard library, and a report shows few
 //! lines. So only the frames of the node and of its other dependencies are kept.
 
 /// A frame is left out if its source location contains one of these.
-const RUNTIME_FILES: [&str; 4] = ["/rustc/", "tokio/traced", "/rustlib/", "/tokio-1."];
+const RUNTIME_FILES: [&str; 5] =
+    ["/rustc/", "sandbox/overrides.rs", "tokio/traced", "/rustlib/", "/tokio-1."];
 
 /// A frame is left out if its function is in one of these crates.
-const RUNTIME_CRATES: &str =
-    "std core alloc test __rustc tokio elara_base elara_simulation elara_tokio";
+const RUNTIME_CRATES: [&str; 6] = ["std", "core", "alloc", "test", "__rustc", "tokio"];
+/// The same for elara's crates, without their prefix.
+const SIMULATOR_CRATES: [&str; 5] = ["base", "checkers", "sandbox", "simulation", "tokio"];
 
 /// The panic hook runs inside this function.
 const PANIC_HOOK_FRAME: &str = "__rust_end_short_backtrace";
 
 /// A frame is a caller of node code if its function or its source location contains one of these.
-const NODE_CALLERS: [&str; 5] = [
+const NODE_CALLERS: [&str; 6] = [
     "::Simulation",
+    "::nodes::Nodes<",
     "/node/host.rs:",
     "/tokio/host.rs:",
     "/runtime/task/core.rs:",
@@ -30,7 +33,29 @@ const FRAMES_MAX: usize = 20;
 /// one with its source location.
 #[must_use]
 pub fn own_frames(backtrace: &str) -> Vec<String> {
-    let mut frames: Vec<(&str, Option<&str>)> = Vec::new();
+    let mut frames = frames_of_node(backtrace);
+    // A recursion would fill all lines.
+    frames.dedup();
+    frames.into_iter().take(FRAMES_MAX).map(line_of).collect()
+}
+
+/// The functions of the [`own_frames`]. A closure counts as the function that contains it.
+#[must_use]
+pub fn own_functions(backtrace: &str) -> Vec<&str> {
+    let frames = frames_of_node(backtrace).into_iter();
+    let mut functions: Vec<_> = frames
+        .map(|(function, _)| function.split("::{").next().unwrap_or(function))
+        .filter(|function| !function.starts_with('{'))
+        .collect();
+    functions.dedup();
+    functions
+}
+
+/// A function, and its source location if that is known.
+type Frame<'a> = (&'a str, Option<&'a str>);
+
+fn frames_of_node(backtrace: &str) -> Vec<Frame<'_>> {
+    let mut frames: Vec<Frame<'_>> = Vec::new();
     for line in backtrace.lines().map(str::trim) {
         if let Some(location) = line.strip_prefix("at ")
             && let Some((_, last_location)) = frames.last_mut()
@@ -48,8 +73,8 @@ pub fn own_frames(backtrace: &str) -> Vec<String> {
     frames[first..]
         .iter()
         .take_while(|&&(function, location)| !calls_node(function, location.unwrap_or("")))
-        .filter_map(|&(function, location)| own_frame(function, location))
-        .take(FRAMES_MAX)
+        .copied()
+        .filter(|&frame| is_own(frame))
         .collect()
 }
 
@@ -59,24 +84,29 @@ fn calls_node(function: &str, location: &str) -> bool {
     NODE_CALLERS.iter().any(|part| function.contains(part) || location.contains(part))
 }
 
-/// Formats a frame as `src/raft.rs:10:5 in raft::step`. Returns `None` for a frame of the standard
-/// library, the C library, tokio or the simulator.
-fn own_frame(function: &str, location: Option<&str>) -> Option<String> {
+/// Whether a frame is neither of the standard library, the C library, tokio nor the simulator.
+fn is_own((function, location): Frame<'_>) -> bool {
     let path = function.trim_start_matches('<');
-    if RUNTIME_CRATES.split(' ').any(|name| path.split("::").next() == Some(name)) {
-        return None;
+    let name = path.split("::").next().unwrap_or_default();
+    let is_of_simulator =
+        name.strip_prefix("elara_").is_some_and(|rest| SIMULATOR_CRATES.contains(&rest));
+    if is_of_simulator || RUNTIME_CRATES.contains(&name) {
+        return false;
     }
 
     // A function of the C library has neither a module path nor a Rust source file.
-    let Some(location) = location else { return path.contains("::").then(|| function.to_owned()) };
-    if RUNTIME_FILES.iter().any(|part| location.contains(part)) || !location.contains(".rs:") {
-        return None;
-    }
+    let Some(location) = location else { return path.contains("::") };
+    location.contains(".rs:") && !RUNTIME_FILES.iter().any(|part| location.contains(part))
+}
+
+/// Formats a frame as `src/raft.rs:10:5 in raft::step`.
+fn line_of((function, location): Frame<'_>) -> String {
+    let Some(location) = location else { return function.to_owned() };
 
     // A location in a published crate is shown from the crate's name and version on.
     let published =
         location.split_once("/registry/src/").and_then(|(_, rest)| rest.split_once('/'));
-    Some(format!("{} in {function}", published.map_or(location, |(_, rest)| rest)))
+    format!("{} in {function}", published.map_or(location, |(_, rest)| rest))
 }
 
 #[cfg(test)]

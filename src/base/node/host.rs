@@ -72,6 +72,24 @@ pub enum Input {
     Intervention(u32, Box<InterventionOrder>),
 }
 
+impl Input {
+    /// The name of its handler.
+    const fn handler(&self) -> &'static str {
+        match self {
+            Self::Start => "on_start",
+            Self::Message(..) => "on_message",
+            Self::Timer(_) => "on_timer",
+            Self::Request(_) | Self::Invocation(..) => "on_request",
+            Self::Action(_) => "action",
+            Self::Link(..) => "on_link",
+            Self::ClockStep => "on_clock_step",
+            Self::Disk(..) => "on_disk",
+            Self::Stop => "on_stop",
+            Self::Intervention(..) => "on_intervention",
+        }
+    }
+}
+
 /// The result of a poll of a machine's orphans.
 #[derive(Debug, Default)]
 pub struct OrphanOutput {

@@ -3,6 +3,8 @@
 use std::cell::RefCell;
 use std::fmt::{self, Write};
 
+use crate::primitives::names::interned;
+
 /// Longer names are truncated.
 const NAME_BYTES_MAX: usize = 64;
 
@@ -10,7 +12,7 @@ const NAME_BYTES_MAX: usize = 64;
 type VariantName = (&'static str, &'static str);
 
 thread_local! {
-    /// A cache of the names. They are leaked, but an enum has few.
+    /// A cache of the names. It spares each message the lock of `interned`.
     static NAMES: RefCell<Vec<VariantName>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -41,8 +43,7 @@ fn names_of(value: &dyn fmt::Debug) -> Option<VariantName> {
             return Some(*known);
         }
 
-        let written = String::from_utf8_lossy(name).into_owned();
-        let both: VariantName = (written.leak(), kebab_case(name).leak());
+        let both = (interned(&String::from_utf8_lossy(name)), interned(&kebab_case(name)));
         names.push(both);
         Some(both)
     })

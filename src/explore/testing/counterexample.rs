@@ -11,16 +11,16 @@ use crate::this_test::{command_of_this_test, test_name};
 use elara_base::command_line::quoted;
 use elara_run::RunError;
 use elara_run::report::RunReport;
-use elara_run::systems::System;
+use elara_run::systems::{PlannedRun, System};
 use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::diagnosis::Effort;
-use crate::failure::{failure_scenario, file_name};
+use crate::failure::{failure_scenario, file_name, sanitize_file_name};
 use crate::failure_text::{Counterexample, FailureText, announcement};
 use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkOptions, Shrunk, SmallestFailure};
 use crate::testing::{
-    COMMAND_VARIABLE, FOLDER, RECORD_VARIABLE, SEED_VARIABLE, chosen_record, chosen_seed,
-    print_notice,
+    COMMAND_LINE, COMMAND_VARIABLE, FOLDER, RECORD_VARIABLE, SEED_VARIABLE, chosen_record,
+    chosen_seed, print_notice,
 };
 
 /// The work that a test may spend on shrinking its failure.
@@ -116,6 +116,24 @@ pub(super) fn explain_run(
             lines.push(format!("not explained: {error}"));
             lines
         }
+    }
+}
+
+/// Saves the scenario of a run whose code hangs or crashes. Returns the lines that say how to
+/// repeat it. The run may be a trial of the shrinker, so its seed alone would not do.
+#[must_use]
+pub fn save_fatal_run(planned: &PlannedRun<'_>) -> String {
+    let PlannedRun { scenario, options, seed, .. } = *planned;
+    let without = scenario.patterns_off_with(&options.without);
+    let record = ScenarioFile::from(Scenario { seed, without, ..scenario.clone() });
+
+    let file = format!("{FOLDER}/{}-seed-{seed}-fatal.json", sanitize_file_name(&scenario.name));
+    if let Err(error) = write_atomically(file.as_ref(), &record.to_json()) {
+        return format!("not saved: cannot write {file}: {error}");
+    }
+    match COMMAND_LINE.get() {
+        Some(program) => format!("replay: {program} run {}", quoted(&file)),
+        None => format!("replay: {}", test_command(RECORD_VARIABLE, &file)),
     }
 }
 

@@ -132,6 +132,20 @@ fn real_sockets_and_threads_are_named_with_their_remedy() {
 }
 
 #[test]
+fn an_escape_names_the_function_that_has_made_it() {
+    #[inline(never)]
+    fn compact() {
+        std::hint::black_box(&tokio::task::spawn_blocking(|| ()));
+    }
+
+    let cluster = service(async |_| {
+        compact();
+        Ok(())
+    });
+    expect_failure(&cluster, &["n1 starts a thread in `", "compact`, called by `"]);
+}
+
+#[test]
 fn real_files_are_not_changed() {
     let folder = TempDir::new().unwrap();
     let path = folder.child("log");
@@ -171,20 +185,14 @@ fn an_invariant_may_not_read_the_real_clock() {
 
 /// Runs a test that affects its whole process in another one. Expects it to fail with this text.
 fn expect_failure_alone(test: fn(), text: &str) {
-    if std::env::var_os("IS_CHILD").is_some() {
-        return test();
-    }
-    let mut child = std::process::Command::new(std::env::current_exe().unwrap());
-    child.args([std::thread::current().name().unwrap(), "--nocapture"]).env("IS_CHILD", "");
-    let output = child.output().unwrap();
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && errors.contains(text), "{errors}");
+    let errors = support::failure_alone(test, &[]);
+    assert!(errors.contains(text), "{errors}");
 }
 
 #[test]
 fn a_call_of_exit_does_not_pass_all_tests() {
     let test = || scripted(async |_| std::process::exit(0)).expect_ok(7..=7);
-    expect_failure_alone(test, "seed 7: it calls `exit`");
+    expect_failure_alone(test, "with seed 7, at 0 s, script's `on_start` calls `exit`");
 }
 
 #[test]
@@ -265,21 +273,6 @@ fn a_fixture_may_be_a_symbolic_link_and_its_neighbours_stay_forbidden() -> std::
     Ok(())
 }
 
-#[test]
-fn a_node_that_never_returns_names_its_seed() {
-    let test = || {
-        let mut cluster = scripted(async |_| {
-            let (sender, receiver) = std::sync::mpsc::channel();
-            tokio::spawn(async move { sender.send(()) });
-            Ok(receiver.recv()?)
-        });
-        assert_eq!(cluster.turn_time_max, 15 * SECOND);
-        cluster.turn_time_max = 300 * MILLISECOND;
-        cluster.expect_ok(7..=7);
-    };
-    expect_failure_alone(test, "seed 7: for 300ms of real time, it spins without an `await`, or b");
-}
-
 /// A correct service whose guards only a crash drops.
 fn guarded() -> Cluster {
     struct MustCommit;
@@ -304,7 +297,10 @@ fn guarded() -> Cluster {
 #[test]
 fn destructors_that_would_abort_are_named_and_can_be_skipped() {
     guarded().skip_destructors().expect_ok(1..=3);
-    expect_failure_alone(|| guarded().expect_ok(7..=7), "seed 7: two destructors of n1 panic");
+    expect_failure_alone(
+        || guarded().expect_ok(7..=7),
+        "has two destructors that panic when it stops",
+    );
 }
 
 #[test]

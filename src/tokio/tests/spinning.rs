@@ -16,6 +16,19 @@ fn expect_spin(cluster: &Cluster) {
 }
 
 #[test]
+fn a_node_that_blocks_for_good_names_its_seed() {
+    let cluster = scripted(async |_| {
+        let (sender, receiver) = std::sync::mpsc::channel();
+        tokio::spawn(async move { sender.send(()) });
+        Ok(receiver.recv()?)
+    });
+
+    let errors = support::failure_alone(|| cluster.expect_ok(7..=7), &[]);
+    let headline = "with seed 7, at 0 s, script's `on_start` has not returned for 15s of real time";
+    assert!(errors.contains(headline) && errors.contains("replay: ELARA_RECORD="), "{errors}");
+}
+
+#[test]
 fn a_loop_that_waits_for_the_clock_spins() {
     expect_spin(&scripted(async |_| {
         let start = Instant::now();

@@ -109,7 +109,8 @@ fn a_failing_case_names_its_seed_before_it_is_shrunk() {
         static HAS_FAILED: AtomicBool = AtomicBool::new(false);
         let cluster = Cluster::of(1, |_| {
             if HAS_FAILED.load(Ordering::Relaxed) {
-                process::exit(7);
+                // A node's own call would be reported.
+                _ = thread::scope(|scope| scope.spawn(|| process::exit(7)).join());
             }
             Beating(Duration::from_millis(50))
         });

@@ -222,7 +222,7 @@ fn only_the_overrides_of_the_c_library_are_unsafe() {
     let mut allowing = sources("src");
     allowing.retain(|(_, text)| text.contains("unsafe_code"));
     let paths: Vec<_> = allowing.iter().map(|(path, _)| path).collect();
-    assert!(matches!(paths[..], [path] if is_in(path, "tokio/sandbox/overrides")), "{paths:?}");
+    assert!(matches!(paths[..], [path] if is_in(path, "sandbox/overrides")), "{paths:?}");
 }
 
 /// A paired run must show why each pattern is needed.

@@ -9,5 +9,8 @@ mod hosting;
 mod limits;
 mod maintenance;
 mod roles;
+// Elsewhere, the C library is not overridden.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod sandbox;
 mod targets;
 mod triggers;

@@ -5,6 +5,8 @@ mod assumptions;
 mod background_sync;
 mod background_work;
 mod clusters;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod endless_handlers;
 mod gossip_membership;
 mod options;
 mod raft_properties;

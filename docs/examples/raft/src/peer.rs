@@ -194,7 +194,7 @@ impl<M: StateMachine> Peer<M> {
             return;
         }
 
-        // raft draws its timeouts from a generator that cannot be seeded, so they are replaced.
+        // raft draws its timeouts from `thread_rng`, which repeats only on Linux.
         let draw = (self.seed ^ self.node.raft.term).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33;
         let timeout = ELECTION_TICKS + draw as usize % ELECTION_TICKS;
         self.node.raft.set_randomized_election_timeout(timeout);
@@ -229,8 +229,8 @@ impl<M: StateMachine> Peer<M> {
         }
     }
 
-    /// Without pre-vote, raft mostly ignores older terms: it expects this node's campaigns to inform
-    /// the sender. But they never reach it if this node's members are out of date.
+    /// Without pre-vote, raft mostly ignores older terms: it expects this node's campaigns to
+    /// inform the sender. But they never reach it if this node's members are out of date.
     fn tell_term_to_stale_sender(&mut self, message: &Message) {
         let raft = &self.node.raft;
         if raft.pre_vote || raft.leader_id != INVALID_ID || message.term >= raft.term {

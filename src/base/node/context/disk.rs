@@ -7,6 +7,7 @@ use crate::node::disk::{
 };
 use crate::node::effects::{Effect, Effects};
 use crate::node::note::Note;
+use crate::node::turn;
 use crate::primitives::ids::GroupId;
 use crate::primitives::time::Instant;
 use crate::primitives::traced::Traced;
@@ -168,6 +169,7 @@ impl<'a> Disk<'a> {
     pub fn finish_sync(&mut self, ticket: DiskTicket) -> Result<(), DiskError> {
         let TimedResult { result, took } = self.driver.finish_sync(self.effects.now, ticket);
         self.effects.now = self.effects.now + took;
+        turn::advance(self.effects.now);
         result
     }
 
@@ -243,6 +245,7 @@ impl<'a> Disk<'a> {
         file: Subject<'_>,
     ) -> Result<T, DiskError> {
         self.effects.now = self.effects.now + timed.took;
+        turn::advance(self.effects.now);
         let error = timed.result.as_ref().err().copied();
         let file = self.describe(file);
         self.effects.push(Effect::Disk { action, bytes, error, file });

@@ -11,6 +11,7 @@ use crate::node::host::actions::Actions;
 use crate::node::host::messages::MessageStore;
 use crate::node::kernel::{KernelHooks, Orphan};
 use crate::node::timers::{TimerKey, Timers};
+use crate::node::turn::{Code, begin_acting};
 use crate::node::variant::timer_kind;
 use crate::node::{Detached, Node, Symptoms};
 use crate::primitives::digest::Digest;
@@ -165,6 +166,16 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
         let Self { by_node, outbox, role_of, kernel, actions, twins, group, timer_counts, .. } =
             self;
         let machine_id = machine.node;
+        let process = &mut by_node[machine_id.index()];
+        let _turn = begin_acting(machine_id, machine.clock, machine.effects.now, || match input {
+            Input::Message(from, key) => Code::Message(from, messages.kind(key)),
+            Input::Timer(key) => {
+                let kind = |counts: &Vec<TimerCount>| counts[process.timers.kinds[key as usize]].0;
+                Code::Timer(timer_counts.as_ref().map_or("", kind))
+            }
+            Input::Action(text) => Code::Action(text),
+            _ => Code::Handler(input.handler()),
+        });
 
         // A twin is a second machine with the id of another node, to imitate a Byzantine node. It
         // sees itself and its peers under these ids, their identities.
@@ -180,7 +191,6 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
             }
         }
 
-        let process = &mut by_node[machine_id.index()];
         let node = process.node.as_mut().expect("the event loop calls only running processes");
         let mut context = Context::<N>::new(machine.for_group(*group), outbox);
         match input {
@@ -190,7 +200,7 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
                 if let Some(counts) = timer_counts {
                     counts[process.timers.kinds[key as usize]].1 += 1;
                 }
-                node.on_timer(process.timers.timer(key), &mut context);
+                node.on_timer(process.timers.timer(key).clone(), &mut context);
             }
             Input::Request(request) => node.on_request(*request, &mut context),
             Input::Invocation(server, request) => match kernel {
@@ -242,7 +252,7 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
                 timers.defer(key, earliest);
             }
             TimerUpdate::Cancel => {
-                if let Some(key) = process.timers.find(timer) {
+                if let Some(key) = process.timers.find(&timer) {
                     timers.cancel(key);
                 }
             }
@@ -329,13 +339,13 @@ impl<T> Default for TimerKeys<T> {
     }
 }
 
-impl<T: Copy + Ord + std::hash::Hash + fmt::Debug> TimerKeys<T> {
-    fn timer(&self, key: TimerKey) -> T {
-        self.timers[key as usize]
+impl<T: Clone + Ord + std::hash::Hash + fmt::Debug> TimerKeys<T> {
+    fn timer(&self, key: TimerKey) -> &T {
+        &self.timers[key as usize]
     }
 
-    fn find(&self, timer: T) -> Option<TimerKey> {
-        let index = self.keys.binary_search_by(|(other, _)| other.cmp(&timer)).ok()?;
+    fn find(&self, timer: &T) -> Option<TimerKey> {
+        let index = self.keys.binary_search_by(|(other, _)| other.cmp(timer)).ok()?;
         let (_, key) = self.keys[index];
         Some(key)
     }
@@ -348,7 +358,7 @@ impl<T: Copy + Ord + std::hash::Hash + fmt::Debug> TimerKeys<T> {
         timers: &mut Timers,
         counts: &mut Option<Vec<TimerCount>>,
     ) -> TimerKey {
-        if let Some(key) = self.find(timer) {
+        if let Some(key) = self.find(&timer) {
             return key;
         }
 
@@ -359,7 +369,7 @@ impl<T: Copy + Ord + std::hash::Hash + fmt::Debug> TimerKeys<T> {
 
         let key = timers.add(Digest::of(&timer));
         let index = self.keys.partition_point(|(other, _)| *other < timer);
-        self.keys.insert(index, (timer, key));
+        self.keys.insert(index, (timer.clone(), key));
 
         // A key is either the next unused number, or a freed one whose slot exists already.
         if self.timers.len() == key as usize {
@@ -370,7 +380,7 @@ impl<T: Copy + Ord + std::hash::Hash + fmt::Debug> TimerKeys<T> {
 
         if let Some(counts) = counts {
             self.kinds.resize(self.timers.len(), 0);
-            self.kinds[key as usize] = position_of(timer_kind(&timer), counts);
+            self.kinds[key as usize] = position_of(timer_kind(self.timer(key)), counts);
         }
         key
     }

@@ -2,15 +2,12 @@
 //!
 //! A node that looks for its log on the real disk finds none, and so never tests its recovery.
 
-use std::cell::RefCell;
 use std::ffi::c_int;
 use std::path::{self, Component, Path, PathBuf};
 use std::sync::LazyLock;
 use std::{env, fs, thread};
 
-use elara_base::primitives::names::interned;
-
-use crate::sandbox::forbid;
+use crate::{Escape, Run};
 
 /// These folders hold time zones, certificates and libraries, and no data of a service.
 const SYSTEM_FOLDERS: [&str; 8] =
@@ -23,22 +20,10 @@ const HIDDEN_FILES: [&str; 2] = ["/proc/cpuinfo", "/proc/self/cgroup"];
 static PROGRAM_FOLDER: LazyLock<Option<PathBuf>> =
     LazyLock::new(|| Some(env::current_exe().ok()?.parent()?.to_owned()));
 
-thread_local! {
-    static READABLE: RefCell<Vec<PathBuf>> = const { RefCell::new(Vec::new()) };
-}
-
-/// Lets the nodes of this thread's run read these files and folders too.
-pub(super) fn allow(fixtures: &[PathBuf]) {
-    let as_named = fixtures.iter().map(|path| normalized(path));
-    // The path of an open directory has its symbolic links resolved.
-    let resolved = fixtures.iter().filter_map(|path| path.canonicalize().ok());
-    READABLE.set(as_named.chain(resolved).chain(PROGRAM_FOLDER.clone()).collect());
-}
-
-/// Whether the running node may read this real path: system files and the test's fixtures are
-/// allowed. Files that reveal the number of processors are only hidden. Any other path also fails
-/// the test. A relative path starts at the open `directory`, as in openat(2).
-pub(super) fn may_read(directory: c_int, path: &Path) -> bool {
+/// Whether the running turn may read this real path. Files that reveal the number of processors are
+/// hidden. Any path but those of the system and of the test's fixtures is an escape. A relative
+/// path starts at the open `directory`, as in openat(2).
+pub(crate) fn may_read(run: &Run<'_>, directory: c_int, path: &Path) -> bool {
     // An empty path stands for a file that is open. A panic may read files for its backtrace.
     if path.as_os_str().is_empty() || thread::panicking() {
         return true;
@@ -56,17 +41,28 @@ pub(super) fn may_read(directory: c_int, path: &Path) -> bool {
         env::current_dir().is_ok_and(|root| root != Path::new("/") && absolute.starts_with(root));
     let is_of_system =
         !is_in_project && SYSTEM_FOLDERS.iter().any(|folder| absolute.starts_with(folder));
-    if is_of_system || READABLE.with_borrow(|all| all.iter().any(|root| absolute.starts_with(root)))
+    if is_of_system
+        || is_code(&absolute)
+        || run.turns.suspended(|| is_fixture(&absolute, run.fixtures))
     {
         return true;
     }
+    !run.refuses(Escape::FileLookup(path.to_owned()))
+}
 
-    forbid(interned(&format!(
-        "it looks for `{}` on the real disk; use `elara_tokio::fs` or `Cluster::traced`, or name \
-         a fixture with `Cluster::fixtures`",
-        path.display()
-    )));
-    false
+/// Whether it is a library or its symbols, wherever those are installed. A backtrace reads them
+/// with a lock held, so that this call could not take a backtrace of its own.
+fn is_code(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name.split('.').skip(1).any(|part| ["so", "dwo", "dwp", "debug"].contains(&part))
+}
+
+/// Whether an absolute path is within one of the `fixtures`, or beside the program.
+fn is_fixture(path: &Path, fixtures: &[PathBuf]) -> bool {
+    let as_named = fixtures.iter().map(|fixture| normalized(fixture));
+    // The path of an open directory has its symbolic links resolved.
+    let resolved = fixtures.iter().filter_map(|fixture| fixture.canonicalize().ok());
+    as_named.chain(resolved).chain(PROGRAM_FOLDER.clone()).any(|root| path.starts_with(root))
 }
 
 /// The absolute path, without `..`.

@@ -1,0 +1,250 @@
+//! Tracks which code of a user is running, for the sandbox around a run.
+//!
+//! A *turn* is one call from the simulation into that code, such as a handler or an invariant. The
+//! sandbox needs to know whose clocks it must show, and whom to name if the call never returns.
+//! Outside a sandbox, each function here costs one load.
+
+use std::cell::{Cell, RefCell};
+use std::panic::PanicHookInfo;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use scoped_tls_hkt::scoped_thread_local;
+
+use crate::primitives::ids::NodeId;
+use crate::primitives::time::{Instant, LinearClock};
+
+scoped_thread_local!(static TURNS: for<'a> &'a Turns<'a>);
+
+/// The distance between the hash seeds with which two nodes begin.
+const HASH_SEEDS_PER_NODE: u64 = 1 << 48;
+
+/// One call of a user's code.
+#[derive(Clone, Copy, Debug)]
+pub struct Turn {
+    /// The node that it belongs to. For an invariant, this is the node that has acted last.
+    pub node: NodeId,
+    /// What is called.
+    pub code: Code,
+}
+
+/// The code of a [`Turn`].
+#[derive(Clone, Copy, Debug)]
+pub enum Code {
+    /// The function that builds the node.
+    Factory,
+    /// The handler of a message with this sender and this kind.
+    Message(NodeId, &'static str),
+    /// The handler of a timer of this kind, which may be empty.
+    Timer(&'static str),
+    /// The handler of the action with this text.
+    Action(&'static str),
+    /// The handler with this name, such as `on_start`.
+    Handler(&'static str),
+    /// The invariant with this name.
+    Invariant(&'static str),
+    /// A destructor, `Clone`, `Debug` or the like.
+    Auxiliary,
+}
+
+impl Turn {
+    /// The node whose behaviour it decides. Other code only looks at the nodes, and runs more often
+    /// when a run is explained.
+    #[inline]
+    const fn acting_node(self) -> Option<NodeId> {
+        match self.code {
+            Code::Invariant(_) | Code::Auxiliary => None,
+            _ => Some(self.node),
+        }
+    }
+}
+
+/// The turns of one run.
+pub struct Turns<'a> {
+    current: Cell<Option<Turn>>,
+    /// Grows at each start and each end of a turn, and is odd during one. Another thread reads it.
+    progress: &'a AtomicU64,
+    /// The counter from which the standard library takes the seed of the next `HashMap`.
+    hash_seed: Option<&'a Cell<u64>>,
+    /// Its value outside the nodes, while one of them acts.
+    outer_hash_seed: Cell<u64>,
+    nodes: RefCell<Vec<NodeState>>,
+    /// The number of a turn, and the places and the messages of its panics.
+    panics: Cell<(u64, Vec<String>)>,
+}
+
+#[derive(Clone, Copy)]
+struct NodeState {
+    clock: LinearClock,
+    now: Instant,
+    /// Each node counts its own maps, so no other code can change their order.
+    hash_seed: u64,
+}
+
+impl<'a> Turns<'a> {
+    /// The turns of a run that has not begun.
+    #[must_use]
+    pub const fn new(progress: &'a AtomicU64, hash_seed: Option<&'a Cell<u64>>) -> Self {
+        Self {
+            current: Cell::new(None),
+            progress,
+            hash_seed,
+            outer_hash_seed: Cell::new(0),
+            nodes: RefCell::new(Vec::new()),
+            panics: Cell::new((0, Vec::new())),
+        }
+    }
+
+    /// Calls `run`, and tracks the turns of this thread until it returns.
+    pub fn track<R>(&self, run: impl FnOnce() -> R) -> R {
+        TURNS.set(self, run)
+    }
+
+    /// The turn that is running.
+    #[must_use]
+    pub const fn current(&self) -> Option<Turn> {
+        self.current.get()
+    }
+
+    /// Whether a node is acting, as opposed to code that looks at it.
+    #[must_use]
+    pub fn is_acting(&self) -> bool {
+        self.current().and_then(Turn::acting_node).is_some()
+    }
+
+    /// Whether a node is known to have built a `HashMap`.
+    #[must_use]
+    pub fn has_built_maps(&self) -> bool {
+        self.nodes.borrow().iter().any(|node| node.hash_seed % HASH_SEEDS_PER_NODE != 0)
+    }
+
+    /// A number that no other turn of this run has.
+    #[must_use]
+    pub fn number(&self) -> u64 {
+        self.progress.load(Ordering::Relaxed)
+    }
+
+    /// The clock of a node, and the true time at which it has last acted.
+    #[must_use]
+    pub fn clock_of(&self, node: NodeId) -> (LinearClock, Instant) {
+        let state = self.nodes.try_borrow().ok().and_then(|nodes| nodes.get(node.index()).copied());
+        state.map_or((LinearClock::default(), Instant::ZERO), |state| (state.clock, state.now))
+    }
+
+    /// Takes the panics of the running turn, which nothing has printed.
+    #[must_use]
+    pub fn take_panics(&self) -> Vec<String> {
+        let (turn, panics) = self.panics.take();
+        if turn == self.number() { panics } else { Vec::new() }
+    }
+
+    /// Calls `run` outside any turn.
+    pub fn suspended<R>(&self, run: impl FnOnce() -> R) -> R {
+        let turn = self.current.take();
+        let result = run();
+        self.current.set(turn);
+        result
+    }
+
+    /// Makes this turn the current one, and returns the previous one.
+    fn switch(&self, next: Option<Turn>) -> Option<Turn> {
+        let previous = self.current.replace(next);
+        let progress = (self.number() | 1) + 1 + u64::from(next.is_some());
+        self.progress.store(progress, Ordering::Relaxed);
+
+        let Some(seed) = self.hash_seed else { return previous };
+        if let Some(node) = previous.and_then(Turn::acting_node) {
+            self.nodes.borrow_mut()[node.index()].hash_seed = seed.get();
+            seed.set(self.outer_hash_seed.get());
+        }
+        if let Some(node) = next.and_then(Turn::acting_node) {
+            self.outer_hash_seed.set(seed.replace(self.nodes.borrow()[node.index()].hash_seed));
+        }
+        previous
+    }
+
+    fn set_clock(&self, node: NodeId, clock: LinearClock, now: Instant) {
+        let mut nodes = self.nodes.borrow_mut();
+        while nodes.len() <= node.index() {
+            let hash_seed = (nodes.len() as u64).wrapping_mul(HASH_SEEDS_PER_NODE);
+            nodes.push(NodeState { clock: LinearClock::default(), now, hash_seed });
+        }
+
+        let state = &mut nodes[node.index()];
+        state.clock = clock;
+        state.now = now;
+    }
+}
+
+/// Ends a turn when it is dropped, so also after a panic.
+#[must_use = "the turn ends when this is dropped"]
+pub struct TurnGuard {
+    /// The turn within which this one has begun.
+    outer: Option<Turn>,
+}
+
+impl Drop for TurnGuard {
+    fn drop(&mut self) {
+        TURNS.with(|turns| turns.switch(self.outer));
+    }
+}
+
+/// Begins a turn in which a node acts, with this clock at the true time `now`. `code` is called
+/// only in a sandbox.
+#[inline]
+pub fn begin_acting(
+    node: NodeId,
+    clock: &LinearClock,
+    now: Instant,
+    code: impl FnOnce() -> Code,
+) -> Option<TurnGuard> {
+    TURNS.is_set().then(|| begin_with_clock(Turn { node, code: code() }, *clock, now))
+}
+
+fn begin_with_clock(turn: Turn, clock: LinearClock, now: Instant) -> TurnGuard {
+    TURNS.with(|turns| {
+        turns.set_clock(turn.node, clock, now);
+        TurnGuard { outer: turns.switch(Some(turn)) }
+    })
+}
+
+/// Begins a turn of [auxiliary](Code::Auxiliary) code of a node.
+#[inline]
+#[must_use]
+pub fn begin_auxiliary(node: NodeId) -> Option<TurnGuard> {
+    TURNS.is_set().then(|| begin(Turn { node, code: Code::Auxiliary }))
+}
+
+fn begin(turn: Turn) -> TurnGuard {
+    TurnGuard { outer: TURNS.with(|turns| turns.switch(Some(turn))) }
+}
+
+/// States that the current turn, an auxiliary one, goes on with this invariant.
+pub fn enter_invariant(name: &'static str) {
+    if TURNS.is_set() {
+        let renamed = |turn| Turn { code: Code::Invariant(name), ..turn };
+        TURNS.with(|turns| turns.current.set(turns.current().map(renamed)));
+    }
+}
+
+/// Notes a panic of the running turn, in case the process aborts before it is caught.
+pub fn note_panic(panic: &PanicHookInfo<'_>) {
+    if TURNS.is_set() {
+        TURNS.with(|turns| {
+            let mut panics = turns.take_panics();
+            panics.push(panic.to_string().replace('\n', " "));
+            turns.panics.set((turns.number(), panics));
+        });
+    }
+}
+
+/// States that the acting node has waited for its disk until this true time.
+#[inline]
+pub(crate) fn advance(now: Instant) {
+    if TURNS.is_set() {
+        TURNS.with(|turns| {
+            if let Some(node) = turns.current().and_then(Turn::acting_node) {
+                turns.nodes.borrow_mut()[node.index()].now = now;
+            }
+        });
+    }
+}

@@ -1,0 +1,285 @@
+//! Ends the process if a user's code hangs or crashes, and says where and how to repeat that.
+//!
+//! Rust can neither take a thread away nor unwind from a signal. So the thread of the run only
+//! notes what it was doing, and stops for good. The thread that waits for it prints the report: its
+//! stack and its allocator are still intact.
+
+use std::backtrace::Backtrace;
+use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, OnceLock};
+use std::thread::{self, Thread};
+use std::time::Duration;
+use std::{fmt, fs, process};
+
+use elara_base::node::backtrace::own_frames;
+use elara_base::node::turn::{Code, Turn};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+use elara_base::words::format_duration;
+
+use crate::overrides::{self, ThreadId};
+use crate::{Run, Sandbox, on_run};
+
+/// The real time between two checks of a run.
+const CHECK_PERIOD: Duration = Duration::from_millis(250);
+/// A turn that lasts for this many checks is stuck. We count checks, so that an hour in a debugger
+/// is only one.
+const CHECKS_MAX: u32 = 60;
+/// So is one that lasts for a second, if the process grows by this much meanwhile. The kernel would
+/// soon kill it without a word.
+const GROWTH_GIB_MAX: u64 = 2;
+const GROWTH_CHECKS_MIN: u32 = 4;
+
+/// How many checks the report waits for each note of the run's thread.
+const NOTE_CHECKS_MAX: u32 = 12;
+/// How long that thread waits for the report, which may need a lock that it holds.
+const REPORT_TIME_MAX: Duration = Duration::from_secs(60);
+
+const PANICS_SHOWN: usize = 3;
+
+/// The exit code of a violation.
+const EXIT_CODE: i32 = 1;
+
+/// Why a run cannot go on.
+pub(crate) enum Fatality {
+    Hang,
+    Growth,
+    StackOverflow,
+    Abort,
+    /// A fault of the processor, by the name of its signal.
+    Signal(&'static str),
+    /// A predicate, such as ``calls `exit` ``.
+    Stated(String),
+}
+
+impl fmt::Display for Fatality {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Hang => write!(
+                f,
+                "has not returned for {:?} of real time: it is in an endless loop, or blocks its \
+                 only thread in a lock, a channel or a `block_on`",
+                CHECK_PERIOD * CHECKS_MAX
+            ),
+            Self::Growth => {
+                write!(f, "has not returned while the process grew by {GROWTH_GIB_MAX} GiB")
+            }
+            Self::StackOverflow => f.write_str("has overflowed its stack"),
+            Self::Abort => f.write_str("has aborted"),
+            Self::Signal(name) => write!(f, "has died of {name}"),
+            Self::Stated(predicate) => f.write_str(predicate),
+        }
+    }
+}
+
+/// What the thread of a run was doing when it stopped.
+struct Activity {
+    turn: Option<Turn>,
+    at: Instant,
+    panics: Vec<String>,
+}
+
+/// The state that the thread of a run shares with the one that waits for it.
+pub(crate) struct Watch {
+    /// Odd during a turn, and different in each.
+    pub progress: AtomicU64,
+    waiter: Thread,
+    runner: OnceLock<ThreadId>,
+    has_ended: AtomicBool,
+    fatality: OnceLock<Fatality>,
+    activity: OnceLock<Activity>,
+    backtrace: OnceLock<Backtrace>,
+}
+
+/// Ends the watch when it is dropped, so also after a panic.
+pub(crate) struct EndOfRun<'a>(&'a Watch);
+
+impl Drop for EndOfRun<'_> {
+    fn drop(&mut self) {
+        self.0.has_ended.store(true, Ordering::Release);
+        self.0.waiter.unpark();
+    }
+}
+
+impl Watch {
+    /// A watch for which this thread will [`wait`](Self::wait).
+    pub fn new() -> Self {
+        Self {
+            progress: AtomicU64::new(0),
+            waiter: thread::current(),
+            runner: OnceLock::new(),
+            has_ended: AtomicBool::new(false),
+            fatality: OnceLock::new(),
+            activity: OnceLock::new(),
+            backtrace: OnceLock::new(),
+        }
+    }
+
+    /// Makes this thread the one that is watched.
+    pub fn begin(&self) -> EndOfRun<'_> {
+        self.runner.get_or_init(overrides::this_thread);
+        EndOfRun(self)
+    }
+
+    /// Waits until the run has ended. If it cannot, this reports why, and ends the process.
+    pub fn wait(&self, sandbox: &Sandbox<'_>) {
+        let mut stall = Stall::default();
+        while !self.has_ended.load(Ordering::Acquire) {
+            if let Some(fatality) = self.fatality.get() {
+                self.report(fatality, sandbox);
+            }
+
+            thread::park_timeout(CHECK_PERIOD);
+            if let Some(fatality) = stall.check(self.progress.load(Ordering::Relaxed))
+                && self.fatality.set(fatality).is_ok()
+            {
+                overrides::interrupt(*self.runner.get().expect("it has begun a turn"));
+            }
+        }
+    }
+
+    /// Prints the report, and ends the process. The seed comes first, because the rest does more
+    /// work in a process that may be damaged.
+    fn report(&self, fatality: &Fatality, sandbox: &Sandbox<'_>) -> ! {
+        // Several runs may fail at once. The first one reports.
+        static REPORTING: Mutex<()> = Mutex::new(());
+        let _lock = REPORTING.lock();
+
+        // The test harness would capture `eprintln!`, and never get to show it.
+        let output = &mut io::stderr();
+        let activity = wait_for(&self.activity);
+        let subject = Subject { activity, node_names: sandbox.node_names };
+        _ = writeln!(output, "\nerror: with seed {}, {subject} {fatality}", sandbox.seed);
+
+        let last_words = (sandbox.last_words)();
+        for panic in activity.iter().flat_map(|activity| &activity.panics).take(PANICS_SHOWN) {
+            _ = writeln!(output, "It had {panic}");
+        }
+        if let Some(backtrace) = activity.and_then(|_| wait_for(&self.backtrace)) {
+            for frame in own_frames(&backtrace.to_string()) {
+                _ = writeln!(output, "  {frame}");
+            }
+        }
+
+        _ = writeln!(output, "The process cannot go on, so this run is not shrunk.\n{last_words}");
+        process::exit(EXIT_CODE)
+    }
+}
+
+/// The value that the thread of a run is about to set; `None` if it does not within some seconds.
+fn wait_for<T>(note: &OnceLock<T>) -> Option<&T> {
+    for _ in 0..NOTE_CHECKS_MAX {
+        if note.get().is_none() {
+            thread::park_timeout(CHECK_PERIOD);
+        }
+    }
+    note.get()
+}
+
+/// For how long a run has been in one turn.
+#[derive(Default)]
+struct Stall {
+    progress: u64,
+    checks: u32,
+    /// The size of the process at the first of these checks.
+    first_bytes: u64,
+}
+
+impl Stall {
+    /// Takes the run's progress at one check, and returns the reason if it is stuck.
+    fn check(&mut self, progress: u64) -> Option<Fatality> {
+        let is_in_turn = progress % 2 == 1;
+        if !is_in_turn || progress != self.progress {
+            *self = Self { progress, ..Self::default() };
+            return None;
+        }
+
+        let bytes = resident_bytes().unwrap_or(0);
+        if self.checks == 0 {
+            self.first_bytes = bytes;
+        }
+        self.checks += 1;
+
+        if self.checks >= CHECKS_MAX {
+            return Some(Fatality::Hang);
+        }
+        let has_grown = bytes.saturating_sub(self.first_bytes) >= GROWTH_GIB_MAX << 30;
+        (has_grown && self.checks >= GROWTH_CHECKS_MIN).then_some(Fatality::Growth)
+    }
+}
+
+/// The memory that this process uses, where Linux tells it.
+fn resident_bytes() -> Option<u64> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let kilobytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    Some(kilobytes.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
+}
+
+/// The code that was running, as the subject of a sentence.
+struct Subject<'a> {
+    activity: Option<&'a Activity>,
+    node_names: &'a [String],
+}
+
+impl fmt::Display for Subject<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(&Activity { turn, at, .. }) = self.activity else {
+            return f.write_str("the code of a node or of an invariant");
+        };
+        let Some(Turn { node, code }) = turn else {
+            return f.write_str("a checker or elara itself");
+        };
+
+        let name =
+            |node: NodeId| self.node_names.get(node.index()).map_or("a node", String::as_str);
+        let node = name(node);
+        write!(f, "at {}, ", format_duration(at.since(Instant::ZERO)))?;
+        match code {
+            Code::Factory => write!(f, "the function that builds {node}"),
+            Code::Message(from, kind) => {
+                write!(f, "{node}'s handler of `{kind}` from {}", name(from))
+            }
+            Code::Timer("") => write!(f, "{node}'s handler of a timer"),
+            Code::Timer(kind) => write!(f, "{node}'s handler of the timer `{kind}`"),
+            Code::Action(text) => write!(f, "{node}'s handler of the action `{text}`"),
+            Code::Handler(handler) => write!(f, "{node}'s `{handler}`"),
+            Code::Invariant(invariant) => {
+                write!(f, "after a step of {node}, the invariant `{invariant}`")
+            }
+            Code::Auxiliary => {
+                write!(f, "code of {node} outside its handlers, such as `Drop`, `Debug` or `show`,")
+            }
+        }
+    }
+}
+
+impl Run<'_> {
+    /// Stops the thread of the run for good, and has the waiting thread report why. It may be
+    /// called in a signal handler, so it allocates only when the activity is noted.
+    pub(crate) fn stop(&self, fatality: Fatality) -> ! {
+        let Self { turns, watch, .. } = self;
+        let turn = turns.current();
+        let at = turn.map_or(Instant::ZERO, |turn| turns.clock_of(turn.node).1);
+
+        // After an interrupt, the watch has its own reason already.
+        _ = watch.fatality.set(fatality);
+        _ = watch.activity.set(Activity { turn, at, panics: turns.take_panics() });
+        watch.waiter.unpark();
+
+        turns.suspended(|| {
+            _ = watch.backtrace.set(Backtrace::force_capture());
+            watch.waiter.unpark();
+            thread::sleep(REPORT_TIME_MAX);
+            overrides::exit_at_once(EXIT_CODE)
+        })
+    }
+}
+
+/// Ends the process, because the running code has made a call that cannot return. `predicate` says
+/// what it does, as in ``calls `exit` ``.
+pub fn end_process(predicate: &str) -> ! {
+    on_run(|run| run.stop(Fatality::Stated(predicate.to_owned())));
+    _ = writeln!(io::stderr(), "error: a node {predicate}");
+    process::abort()
+}

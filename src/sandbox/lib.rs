@@ -1,0 +1,365 @@
+//! Runs a user's Rust code with the randomness and the clocks of a simulation, on a thread of its
+//! own, and names the seed if that code hangs or crashes.
+//!
+//! Ordinary code reaches the real machine through the C library. `overrides` replaces a few of its
+//! functions, and they ask this module for their results. All state is local to the thread of a
+//! run, so other threads, such as other tests, see the real machine.
+//!
+//! An [`Escape`] is a call by which the code uses the real machine in another way, such as a socket
+//! or a thread. It usually goes ahead, and is only a suspect if the run does not repeat. Within
+//! [`confined`], it is refused.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
+
+#![cfg_attr(
+    not(all(
+        target_os = "linux",
+        target_env = "gnu",
+        not(target_feature = "crt-static"),
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    )),
+    allow(dead_code, reason = "this platform has no overrides")
+)]
+
+mod escapes;
+mod fatal;
+#[cfg_attr(
+    not(all(
+        target_os = "linux",
+        target_env = "gnu",
+        not(target_feature = "crt-static"),
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    )),
+    path = "no_overrides.rs"
+)]
+mod overrides;
+mod real_files;
+
+use std::cell::{Cell, RefCell};
+use std::hash::{BuildHasher, RandomState};
+use std::panic::resume_unwind;
+use std::path::PathBuf;
+use std::sync::LazyLock;
+use std::time::{Duration, UNIX_EPOCH};
+use std::{io, thread};
+
+use elara_base::node::turn::{self, Turns};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::{EPOCH, LocalTime};
+use scoped_tls_hkt::scoped_thread_local;
+
+pub use crate::escapes::{Escape, EscapeSite};
+use crate::fatal::Watch;
+pub use crate::fatal::end_process;
+
+/// The stack of a run. Futures are large in a debug build.
+const STACK_BYTES: usize = 16 << 20;
+
+/// The monotonic clock at the start of a node. Some code subtracts a timeout from the present.
+const UPTIME: Duration = Duration::from_secs(86_400);
+
+/// A node that reads its clock this often in one turn is spinning. tokio reads it at each yield.
+const CLOCK_READINGS_MAX: u32 = 1_000_000;
+
+/// How far the clocks of a node advance at each refused call, and at each reading once it spins. So
+/// code that waits for a deadline still ends its turn.
+const NUDGE: Duration = Duration::from_millis(1);
+
+/// The processors that a node sees, on every machine.
+const PROCESSORS: usize = 4;
+
+/// The id of a confined node's process. Linux has none above 2^22, so a signal cannot reach a real
+/// one.
+const PROCESS_ID: i32 = 5_000_000;
+
+const NO_OVERRIDES: &str = "`HashMap` order, `rand` and `std::time`, because elara overrides them \
+    only on Linux with a dynamically linked glibc: use `BTreeMap`, seeded generators and the \
+    simulator's clocks";
+const LEAKS: [&str; 5] = [
+    "statics and captured variables, which all nodes and runs share: keep state in the node, and \
+     initialise a lazy static that only some seeds use when the node starts",
+    "`hashbrown`, `foldhash` and `ahash`, which seed their tables with addresses: give these the \
+     hasher `std::hash::RandomState`",
+    "`fastrand`: call `fastrand::seed(rand::random())` when the node starts",
+    "a `HashMap` that a note or a log line creates, which changes the order of later ones: use \
+     `BTreeMap` there",
+    "memory addresses, and the ids of threads",
+];
+
+// It has no destructor, so the overrides can use it at any time in a thread's life.
+scoped_thread_local!(static RUN: for<'a> &'a Run<'a>);
+
+/// The surroundings of one run.
+pub struct Sandbox<'a> {
+    /// The source of its random bytes.
+    pub seed: u64,
+    /// The names of its nodes, by id.
+    pub node_names: &'a [String],
+    /// The real files and folders that it may read, besides those of the system.
+    pub fixtures: &'a [PathBuf],
+    /// Saves what is needed to repeat the run, and returns the lines that say how. It is called if
+    /// the process must end.
+    pub last_words: &'a dyn Fn() -> String,
+}
+
+/// What the code of a run has taken from its sandbox, and from outside.
+pub struct Usage {
+    /// Whether a node has built a `HashMap`, or has drawn random bytes.
+    pub has_drawn: bool,
+    /// The first escapes of each kind that were not refused.
+    pub escapes: Vec<EscapeSite>,
+}
+
+/// The state of a run, on its thread.
+struct Run<'a> {
+    turns: &'a Turns<'a>,
+    watch: &'a Watch,
+    fixtures: &'a [PathBuf],
+    /// The random bytes of acting nodes, and those of all other code.
+    entropy: RefCell<[Stream; 2]>,
+    /// Whether the nodes have drawn any.
+    has_drawn: Cell<bool>,
+    /// The number of a turn, and how often it has read a clock.
+    readings: Cell<(u64, u32)>,
+    /// The time for which each node has blocked or spun. Its clocks are ahead by that much.
+    waited: RefCell<SortedMap<NodeId, Duration>>,
+    escapes: RefCell<Vec<EscapeSite>>,
+    /// Set within [`confined`].
+    runtime: Cell<Option<Runtime>>,
+    refused: RefCell<Option<EscapeSite>>,
+    has_unwound: Cell<bool>,
+}
+
+/// The clocks of a node.
+#[derive(Clone, Copy)]
+struct Clocks {
+    monotonic: Duration,
+    /// Since 1970.
+    wall: Duration,
+}
+
+impl Sandbox<'_> {
+    /// Calls `run` on a new thread. It must be new, because `HashMap` and `rand` seed themselves
+    /// once for each thread.
+    ///
+    /// If the user's code hangs or crashes, this prints why, and ends the process.
+    ///
+    /// # Errors
+    /// If the machine cannot start a thread.
+    ///
+    /// # Panics
+    /// With the panic of `run`.
+    pub fn enclose(&self, run: impl FnOnce() + Send) -> io::Result<Usage> {
+        let Self { seed, fixtures, .. } = *self;
+        let watch = &Watch::new();
+
+        thread::scope(|scope| {
+            let builder = thread::Builder::new().stack_size(STACK_BYTES);
+            let thread =
+                builder.spawn_scoped(scope, move || on_thread(seed, fixtures, watch, run))?;
+            watch.wait(self);
+            Ok(thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
+        })
+    }
+}
+
+/// The main function of a run's thread.
+fn on_thread(seed: u64, fixtures: &[PathBuf], watch: &Watch, run: impl FnOnce()) -> Usage {
+    let _end = watch.begin();
+    let mut entropy = [0, 1].map(|index| Stream::new(seed, Purpose::Entropy, index, 0));
+    let hash_seed = overrides::seed_hash_maps([entropy[1].word(), entropy[1].word()]);
+
+    let turns = &Turns::new(&watch.progress, hash_seed);
+    let state = Run {
+        turns,
+        watch,
+        fixtures,
+        entropy: entropy.into(),
+        has_drawn: Cell::default(),
+        readings: Cell::default(),
+        waited: RefCell::default(),
+        escapes: RefCell::default(),
+        runtime: Cell::default(),
+        refused: RefCell::default(),
+        has_unwound: Cell::default(),
+    };
+    RUN.set(&state, || turns.track(|| overrides::with_signal_handlers(run)));
+
+    let has_drawn = state.has_drawn.get() || turns.has_built_maps();
+    Usage { has_drawn, escapes: state.escapes.take() }
+}
+
+/// Calls `use_run` on the thread of a run; `None` on another thread.
+fn on_run<R>(use_run: impl FnOnce(&Run<'_>) -> R) -> Option<R> {
+    RUN.is_set().then(|| RUN.with(use_run))
+}
+
+/// Calls `use_run` while a user's code runs; `None` at other times.
+fn in_turn<R>(use_run: impl FnOnce(&Run<'_>) -> R) -> Option<R> {
+    on_run(|run| run.turns.current().map(|_| use_run(run))).flatten()
+}
+
+/// Whether our overrides of the C library take effect in this program. If they do, two runs with
+/// the same seed (0 is as good as any) see the same hash keys and the same time. The first call
+/// starts threads.
+#[must_use]
+pub fn is_available() -> bool {
+    static HAS_PASSED: LazyLock<bool> = LazyLock::new(|| {
+        let sandbox = Sandbox { seed: 0, node_names: &[], fixtures: &[], last_words: &String::new };
+        let observe = || {
+            let mut seen = None;
+            _ = sandbox.enclose(|| {
+                let _turn = turn::begin_auxiliary(NodeId(0));
+                seen = Some((RandomState::new().hash_one(0), UNIX_EPOCH.elapsed().ok()));
+            });
+            seen
+        };
+        let first = observe();
+        first.is_some() && first == observe()
+    });
+    *HAS_PASSED
+}
+
+/// Whether this thread runs a simulation, and gets simulated clocks and randomness.
+#[must_use]
+pub fn is_active() -> bool {
+    RUN.is_set() && is_available()
+}
+
+/// The sources of nondeterminism that remain in this program, each with its remedy.
+#[must_use]
+pub fn leaks() -> Vec<&'static str> {
+    let mut leaks = Vec::new();
+    if !is_available() {
+        leaks.push(NO_OVERRIDES);
+    }
+    leaks.extend(LEAKS);
+    leaks
+}
+
+/// The async runtime of [`confined`] code.
+#[derive(Clone, Copy)]
+pub struct Runtime {
+    /// Whether it has run out of work, so that the next wait of the thread is its own.
+    pub is_parking: fn() -> bool,
+    /// Makes it return to the simulation. The argument is the time until its next timer.
+    pub end_turn: fn(Duration),
+}
+
+/// What [`confined`] code has done.
+#[derive(Default)]
+pub struct Conduct {
+    /// Its first escape.
+    pub escape: Option<EscapeSite>,
+    /// Whether it has panicked, even if the panic was caught.
+    pub has_unwound: bool,
+    /// Whether it has read a clock.
+    pub has_read_clock: bool,
+}
+
+/// Runs a part of a turn, in which each escape is refused. `code` must not panic.
+///
+/// This also makes idle time free. A runtime does not reveal its next deadline, but it sleeps until
+/// then, and that sleep ends the turn.
+pub fn confined<R>(runtime: Runtime, code: impl FnOnce() -> R) -> (R, Conduct) {
+    on_run(|run| {
+        run.runtime.set(Some(runtime));
+        run.has_unwound.set(false);
+        run.readings.take();
+    });
+    let result = code();
+
+    let conduct = on_run(|run| {
+        run.runtime.set(None);
+        Conduct {
+            escape: run.refused.take(),
+            has_unwound: run.has_unwound.get(),
+            has_read_clock: run.readings.get().1 > 0,
+        }
+    });
+    (result, conduct.unwrap_or_default())
+}
+
+/// Whether the running [`confined`] code has tried to escape.
+#[must_use]
+pub fn has_escaped() -> bool {
+    on_run(|run| run.refused.borrow().is_some()).unwrap_or(false)
+}
+
+/// Counts work of the running turn as this many readings of a clock. Busy loops are detected by
+/// these readings, but some loops have none.
+pub fn count_as_readings(count: u32) {
+    in_turn(|run| run.count_readings(count));
+}
+
+impl Run<'_> {
+    fn is_confined(&self) -> bool {
+        self.runtime.get().is_some()
+    }
+
+    fn random_byte(&self) -> u8 {
+        let is_acting = self.turns.is_acting();
+        self.has_drawn.set(self.has_drawn.get() || is_acting);
+        self.entropy.borrow_mut()[usize::from(!is_acting)].word() as u8
+    }
+
+    /// The node of the running turn.
+    fn node(&self) -> NodeId {
+        self.turns.current().expect("only a turn uses clocks").node
+    }
+
+    /// The clocks of the running turn's node.
+    fn read_clocks(&self) -> Clocks {
+        self.count_readings(1);
+
+        let node = self.node();
+        let (clock, now) = self.turns.clock_of(node);
+        let waited = self.waited.borrow().get(&node).copied().unwrap_or_default();
+        let wall = (EPOCH + clock.wall(now).time.as_nanos()).max(0) as u64;
+        Clocks {
+            monotonic: UPTIME + clock.local(now).since(LocalTime::ZERO) + waited,
+            wall: Duration::from_nanos(wall) + waited,
+        }
+    }
+
+    /// Adds to the running turn's readings of clocks, and makes it end if it seems to spin.
+    fn count_readings(&self, count: u32) {
+        let turn = self.turns.number();
+        let (counted_turn, counted) = self.readings.get();
+        let earlier = if counted_turn == turn { counted } else { 0 };
+        self.readings.set((turn, earlier.saturating_add(count)));
+        if earlier < CLOCK_READINGS_MAX {
+            return;
+        }
+
+        if let Some(runtime) = self.runtime.get() {
+            self.refuses(Escape::Spin);
+            // The tasks will never all wait.
+            (runtime.end_turn)(Duration::ZERO);
+        } else {
+            self.advance_clocks(NUDGE);
+        }
+    }
+
+    /// Advances the clocks of the running turn's node, beyond the time of the simulation.
+    fn advance_clocks(&self, span: Duration) {
+        let mut waited = self.waited.borrow_mut();
+        let waited = waited.entry(self.node()).or_default();
+        *waited = waited.saturating_add(span);
+    }
+
+    /// Notes that the running turn is about to wait for this long. Returns whether the wait must
+    /// time out at once. If the runtime waits, all tasks do, and this is the time until its next
+    /// timer.
+    fn skips_wait(&self, timeout: Duration) -> bool {
+        match self.runtime.get() {
+            Some(runtime) if (runtime.is_parking)() => {
+                (runtime.end_turn)(timeout);
+                true
+            }
+            _ => self.refuses(Escape::Wait),
+        }
+    }
+}
