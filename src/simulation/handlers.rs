@@ -294,6 +294,7 @@ impl Simulation {
 
         match effect {
             Effect::Send(_) => unreachable!("the caller sends messages"),
+            Effect::Disconnect(peer) => self.close_connection(node, peer, cause),
             Effect::Reply(token, reply) => self.send_reply(node, token, reply, cause),
             Effect::Claim(group, claim) => {
                 self.track_claim(node, group, claim);

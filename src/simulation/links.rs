@@ -14,11 +14,13 @@ use std::time::Duration;
 
 use elara_base::node::LinkState;
 use elara_base::node::host::Input;
+use elara_base::node::mistake::Mistake;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::trace::Fact;
 
 use crate::packets::{Packet, PacketContent};
+use crate::panics::run_node_code;
 use crate::world::fault::{HELLO, LinkChange};
 use crate::world::network::Envelope;
 use crate::world::network::effect::{Impairment, InFlight, LinkEffect};
@@ -53,6 +55,52 @@ impl Simulation {
             if self.is_connected(from, to) {
                 self.send_hello(from, to, self.cause);
             }
+        }
+    }
+
+    /// Closes a node's connection to the peer with this identity, and opens a new one. The peer's
+    /// hello follows its messages in flight, so they all arrive on the closed connection.
+    pub(super) fn close_connection(&mut self, node: NodeId, identity: NodeId, cause: u64) {
+        let cluster = &self.options.cluster;
+        let mut peers: Vec<_> = cluster.nodes().collect();
+        peers.retain(|&peer| cluster.identity(peer) == identity);
+
+        let problem = if !self.options.network.ordered {
+            Some("the nodes exchange datagrams; add `.ordered_links()` to the cluster".to_owned())
+        } else if peers.is_empty() || cluster.identity(node) == identity {
+            Some(format!("`NodeId({})` is none of its `ctx.peers()`", identity.0))
+        } else {
+            None
+        };
+        if let Some(problem) = problem {
+            let text = format!("{node} calls `disconnect`, but {problem}");
+            run_node_code(node, || Mistake::raise(text));
+        }
+
+        for peer in peers {
+            self.machines[node.index()].connections.remove(&peer);
+            self.discard_queued_messages(node, peer);
+            if self.is_connected(node, peer) {
+                self.send_hello(node, peer, cause);
+                self.send_hello(peer, node, cause);
+            }
+        }
+    }
+
+    /// Drops the messages of a peer that wait for a busy node.
+    fn discard_queued_messages(&mut self, node: NodeId, peer: NodeId) {
+        let mailbox = &mut self.machines[node.index()].mailbox;
+        let mut discarded = Vec::new();
+        mailbox.retain(|queued| match queued.input {
+            Input::Message(from, message) if from == peer => {
+                discarded.push(message);
+                false
+            }
+            _ => true,
+        });
+
+        for message in discarded {
+            run_node_code(peer, || self.host.discard(message));
         }
     }
 

@@ -84,6 +84,7 @@ impl Simulation {
             // Without its clients, a run is useless.
             Effect::Stop(Stop::Exit(reason)) => self.give_up(reason.to_owned()),
             Effect::Send(_)
+            | Effect::Disconnect(_)
             | Effect::Claim(..)
             | Effect::Stop(_)
             | Effect::Intervened(..)

@@ -232,6 +232,16 @@ impl<'a, M, T> PartContext<'a, M, T> {
         }
     }
 
+    /// Closes the connection to a peer, for example after a protocol error. What this node has sent
+    /// still arrives, and what is on its way from the peer is lost. The network then opens a new
+    /// connection, and both nodes get [`Up`](crate::node::LinkState::Up).
+    ///
+    /// Without ordered links, or if there is no such peer, the test ends with an error.
+    pub fn disconnect(&mut self, peer: NodeId) {
+        self.note(|| format!("closes its connection to {peer}"));
+        self.machine.effects.push(Effect::Disconnect(peer));
+    }
+
     /// Calls `on_timer(timer)` after `delay` on this node's monotonic clock. If the timer is
     /// already set, it is rescheduled, even if it fired while the node was busy.
     ///

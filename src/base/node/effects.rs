@@ -44,6 +44,8 @@ pub enum Stop {
 pub enum Effect {
     /// Sends the next message to this node.
     Send(NodeId),
+    /// Closes the connection to this node.
+    Disconnect(NodeId),
     /// Sends a reply to a client.
     Reply(ReplyToken, Reply),
     /// A claim of a part of the node.

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use elara::prelude::{Cluster, Fault, Journal};
 use elara_base::claim::Claim;
 use elara_base::node::context::Context;
 use elara_base::node::{LinkState, Message, Node};
@@ -230,4 +231,78 @@ fn a_peer_that_is_cut_off_again_and_again_is_not_reported_as_down() {
 
     assert_eq!(downs(200), 0);
     assert!(downs(600) > 2, "longer cuts are noticed");
+}
+
+/// Sends numbers to its peer, and closes the connection after each fifth one that arrives.
+#[derive(Debug, Default)]
+struct Closer {
+    /// It may be busy with its disk while it closes the connection.
+    journal: Option<Journal>,
+    sent: u64,
+    is_open: bool,
+    last: Option<u64>,
+    received: u64,
+    connections: u64,
+    has_heard_while_closed: bool,
+}
+
+impl Node for Closer {
+    type Message = u64;
+    /// Timers need not be `Copy`.
+    type Timer = String;
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        self.journal = Some(Journal::open(&mut ctx.disk(), "log").unwrap().0);
+        ctx.set_timer("send".to_owned(), Duration::from_millis(100));
+    }
+
+    fn on_timer(&mut self, timer: String, ctx: &mut Context<'_, Self>) {
+        for _ in 0..3 {
+            self.sent += 1;
+            ctx.broadcast(&self.sent);
+        }
+        ctx.set_timer(timer, Duration::from_millis(100));
+    }
+
+    fn on_message(&mut self, from: NodeId, number: u64, ctx: &mut Context<'_, Self>) {
+        self.has_heard_while_closed |= !self.is_open;
+        assert!(self.last.replace(number).is_none_or(|last| last + 1 == number), "a gap");
+
+        self.received += 1;
+        if self.received.is_multiple_of(5) {
+            let journal = self.journal.as_mut().unwrap();
+            journal.append(&mut ctx.disk(), b"closed").unwrap();
+            journal.sync(&mut ctx.disk()).unwrap();
+            ctx.disconnect(from);
+            self.is_open = false;
+        }
+    }
+
+    fn on_link(&mut self, _: NodeId, state: LinkState, _: &mut Context<'_, Self>) {
+        self.is_open = state == LinkState::Up;
+        self.connections += u64::from(self.is_open);
+        self.last = None;
+    }
+}
+
+#[test]
+fn a_node_hears_nothing_on_a_connection_that_it_has_closed_and_gets_a_new_one() {
+    Cluster::of(2, |_| Closer::default())
+        .ordered_links()
+        .survives([Fault::Crash])
+        .always("silent", |nodes| nodes.iter().all(|node| !node.has_heard_while_closed))
+        .eventually("reconnects", |nodes| nodes.iter().all(|node| node.connections >= 4))
+        .expect_ok(1..=effort::sample_size(100, 1_000));
+}
+
+#[test]
+fn datagrams_have_no_connection_to_close() {
+    let cluster = Cluster::of(2, |_| Closer::default()).always("true", |_| true);
+    let cluster = cluster.assumes_no([Fault::Link, Fault::Pause, Fault::Partition]);
+    let message =
+        support::failure_of(|| cluster.set("nemesis=[]").set("network.delay=1ms").expect_ok(1..=1));
+    assert!(
+        message.contains("calls `disconnect`, but") && message.contains("`.ordered_links()`"),
+        "{message}"
+    );
 }
