@@ -163,7 +163,8 @@ impl Watch {
         }
 
         _ = writeln!(output, "The process cannot go on, so this run is not shrunk.\n{last_words}");
-        process::exit(EXIT_CODE)
+        // `exit` may be the call that is in progress, and cannot be entered twice.
+        overrides::exit_at_once(EXIT_CODE)
     }
 }
 

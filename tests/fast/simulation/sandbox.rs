@@ -121,7 +121,6 @@ fn a_node_that_waits_for_its_clock_goes_on() {
         |_| {
             let start = Instant::now();
             thread::sleep(Duration::from_micros(10));
-            _ = mpsc::channel::<()>().1.recv_timeout(Duration::from_micros(10));
             let (_sender, silent) = mpsc::channel::<()>();
             silent.recv_timeout(Duration::from_micros(10)).unwrap_err();
             assert_eq!(start.elapsed(), Duration::from_micros(20));
