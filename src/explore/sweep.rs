@@ -22,11 +22,13 @@ use std::sync::Mutex;
 use elara_base::node::hosted::panic_text;
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::words::with_thousands_separators;
 use elara_checkers::metrics::LatencyScope;
 use elara_run::inputs::fingerprint;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::repeat::{Repeater, Repetition};
+use elara_run::report::Tolerance;
 use elara_run::report::{ProcessorUsage, RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
 use elara_run::{RunError, run_until};
@@ -38,12 +40,15 @@ use crate::failure::{Failure, failure_scenario};
 use crate::queue::{QueuedRun, SeedQueue};
 use crate::seeds::{Seeds, Shard};
 use crate::shrink::ShrinkOptions;
-use crate::summary::{CheckerRuns, Stopped, SweepReport};
+use crate::summary::{CheckerRuns, Stopped, SweepReport, UnknownReason};
 pub use crate::sweep::examples::Findings;
 use crate::sweep::examples::Sample;
 
 /// One seed in this many is run twice, to check determinism.
 const RERUN_ONE_IN: u64 = 20;
+
+/// A run with this many times the usual events may have no end.
+const ENDLESS_FACTOR: u64 = 50;
 
 /// A sweep stops if its first runs, this many, have all failed in their set-up.
 const FAILED_SETUPS_MAX: u64 = 5;
@@ -196,8 +201,10 @@ pub fn search<'a>(
     // does not lose them.
     let waiting = Mutex::new(SortedMap::new());
     let lock = || waiting.lock().expect("nothing panics under this lock");
+    let longest_cut = Mutex::new(None);
     let work = |position| {
-        let finished = run_at(system, scenario, options, queue.run_at(position), stop)?;
+        let queued = queue.run_at(position);
+        let finished = run_at(system, scenario, options, queued, stop, &longest_cut)?;
         if let Some(finished) = &finished
             && finished.run.fails()
         {
@@ -266,7 +273,38 @@ pub fn search<'a>(
         ControlFlow::Break(Ok(stopped)) if !is_complete => report.stopped = Some(stopped),
         ControlFlow::Break(Ok(_)) | ControlFlow::Continue(()) => {}
     }
+    if report.stopped == Some(Stopped::Time)
+        && let Some(cut) = longest_cut.into_inner().expect("nothing panics under this lock")
+    {
+        add_if_endless(&mut report, cut);
+    }
     Findings { report, error, system, scenario, shrinks: options.shrinks, samples }
+}
+
+/// A run that the end of a sweep has cut off.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct CutRun {
+    events: u64,
+    seed: u64,
+}
+
+/// Counts a run that was cut off as unknown, if it has kept the sweep from its work. Each handler
+/// of a livelock returns, so nothing else would name its seed.
+fn add_if_endless(report: &mut SweepReport, CutRun { events, seed }: CutRun) {
+    let Some(mean) = report.events.checked_div(report.runs) else { return };
+    if events <= report.events || events <= mean.saturating_mul(ENDLESS_FACTOR) {
+        return;
+    }
+
+    let reason = format!(
+        "the time ran out after {} events of this run, more than all others had together; its \
+         nodes may never come to rest",
+        with_thousands_separators(events)
+    );
+    report.runs += 1;
+    report.unknown += 1;
+    let runs = UnknownReason { runs: 1, first_seed: seed, tolerance: Tolerance::None };
+    report.add_unknown_reason(&reason, runs);
 }
 
 /// Whether a run of real servers has no verdict, and never got past their set-up.
@@ -328,6 +366,7 @@ fn run_at(
     options: &SweepOptions,
     queued: Option<QueuedRun>,
     stop: &(dyn Fn() -> Option<Stopped> + Sync),
+    longest_cut: &Mutex<Option<CutRun>>,
 ) -> ControlFlow<Result<Stopped, RunError>, Option<FinishedRun>> {
     if let Some(reason) = stop() {
         return ControlFlow::Break(Ok(reason));
@@ -339,6 +378,8 @@ fn run_at(
         Ok(FinishedRun { run, .. })
             if run.was_stopped_by(StopCause::Interrupted) && !run.fails() =>
         {
+            let mut longest = longest_cut.lock().expect("nothing panics under this lock");
+            *longest = longest.max(Some(CutRun { events: run.events, seed: run.seed }));
             ControlFlow::Break(Ok(stop().unwrap_or(Stopped::Interrupted)))
         }
         Ok(finished) => ControlFlow::Continue(Some(finished)),

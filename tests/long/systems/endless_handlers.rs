@@ -1,8 +1,15 @@
-//! A handler that never returns names its seed. Each test reaches the real limit.
+//! A handler that never returns names its seed, and so does a run that never ends. Each test
+//! reaches the real limit.
 
 use std::hint::black_box;
+use std::num::NonZeroUsize;
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use elara::explore::{Seeds, SweepOptions};
 use elara::prelude::*;
+use elara_explore::summary::Stopped;
+use elara_explore::sweep::{SweepObserver, search};
+use elara_run::pool::Pool;
 use support::failure_alone;
 
 /// Calls a function that never returns when its timer fires.
@@ -57,4 +64,66 @@ fn one_that_allocates_is_stopped_before_the_kernel_kills_the_process() {
         }
     });
     assert!(errors.contains("has not returned while the process grew by 2 GiB"), "{errors}");
+}
+
+/// Once a message is repeated, the nodes answer each other for ever.
+#[derive(Debug, Default)]
+struct Arguer {
+    sent: u32,
+    highest: u32,
+}
+
+impl Node for Arguer {
+    type Message = u32;
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer((), Duration::from_secs(1));
+    }
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        self.sent += 1;
+        ctx.broadcast(&self.sent);
+        ctx.set_timer((), Duration::from_secs(1));
+    }
+
+    fn on_message(&mut self, from: NodeId, number: u32, ctx: &mut Context<'_, Self>) {
+        if number <= self.highest {
+            ctx.send(from, 0);
+        }
+        self.highest = self.highest.max(number);
+    }
+}
+
+#[test]
+fn a_livelock_that_outlasts_a_sweep_names_its_seed() {
+    let cluster = Cluster::of(2, |_| Arguer::default()).always("true", |_| true);
+    let json = r#"{ "elara": 1, "name": "livelock", "duration": "1000s",
+        "network": { "delay": "100us", "duplication": 0.00002 } }"#;
+    let scenario = elara::scenario::parse(&cluster, json).unwrap();
+
+    // The sweep asks once in about a thousand events.
+    let sweep = |checks_max: u64| {
+        let checks = AtomicU64::new(0);
+        let stop =
+            || (checks.fetch_add(1, Ordering::Relaxed) >= checks_max).then_some(Stopped::Time);
+        let seeds = Seeds { from: 1, to: 10_000 };
+        let options =
+            SweepOptions { seeds, pool: Pool::new(NonZeroUsize::MIN), ..SweepOptions::default() };
+        search(
+            &cluster,
+            &scenario,
+            &options,
+            &mut SweepObserver { stop: &stop, ended: &mut |_| {} },
+        )
+        .report
+    };
+
+    assert!(sweep(30).as_expected(), "an ordinary run may be cut off");
+    let report = sweep(3_000);
+    let (reason, runs) = report.untolerated_unknowns().next().expect("a run has no end");
+    assert!(
+        reason.contains("may never come to rest") && runs.first_seed == report.runs,
+        "{reason}"
+    );
 }
