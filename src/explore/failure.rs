@@ -199,7 +199,7 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
         origin: if scenario.nemesis.is_none() && record.annotations.failure.is_none() {
             None
         } else {
-            run.file_of(scenario.clone()).origin_settings()
+            run.file_of(Scenario { seed: run.seed, ..scenario.clone() }).origin_settings()
         },
     };
     record.annotations.failure = Some(failure);

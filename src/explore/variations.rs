@@ -14,11 +14,11 @@ mod neighbourhood;
 use std::ops::ControlFlow::{Break, Continue};
 
 use elara_checkers::PANIC;
-use elara_run::RunError;
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_run::variations::{Recurrence, VariationReport};
+use elara_run::{RunError, run_valid};
 use elara_scenario::expectations::{Expectation, FailureId, FailureRate, RecordedFailure};
 use elara_scenario::{Scenario, ScenarioFile};
 
@@ -57,6 +57,37 @@ pub fn vanished_failure<'a>(
     let still_fails = replay.digest == failure.digest
         && Recurrence::in_run(replay, &failure.id) >= Some(Recurrence::Moved);
     (has_passed && !still_fails && record.annotations.expect == Expectation::Ok).then_some(failure)
+}
+
+/// The sentences for a shrunk record whose `replay` still has its failure, if the run from which it
+/// was shrunk passes now. The shrinker keeps any failure of the same checker, so it may have left
+/// one bug for an easier one.
+///
+/// # Errors
+/// If this machine cannot run the nodes.
+pub fn second_bug_notice(
+    system: &dyn System,
+    record: &ScenarioFile,
+    replay: &RunReport,
+    stop: &(dyn Fn() -> bool + Sync),
+) -> Result<Option<String>, RunError> {
+    let Some(failure) = &record.annotations.failure else { return Ok(None) };
+    let still_fails =
+        replay.fails() && Recurrence::in_run(replay, &failure.id) >= Some(Recurrence::Moved);
+    let Some(original) = record.original_run().filter(|_| still_fails) else {
+        return Ok(None);
+    };
+
+    let run = run_valid(system, &original, &RunOptions::default(), stop)?;
+    let has_passed = run.violations.is_empty() && is_checked(&run, &failure.id.checker);
+    Ok(has_passed.then(|| {
+        format!(
+            "the shrunk run still fails, but the original run, with seed {}, no longer does. This \
+             may be a second bug that the shrinker has come upon; or an edit has only changed the \
+             run of that seed",
+            original.seed
+        )
+    }))
 }
 
 /// Tests whether a recorded failure is fixed or only hidden, by running many slightly changed

@@ -5,7 +5,9 @@
 use elara_base::command_line::quoted;
 use elara_explore::failure::{failure_scenario, variation_file_name};
 use elara_explore::testing::{FOLDER, record_files};
-use elara_explore::variations::{VARIATIONS, Variations, search, vanished_failure};
+use elara_explore::variations::{
+    VARIATIONS, Variations, search, second_bug_notice, vanished_failure,
+};
 use elara_report::Exit;
 use elara_run::inputs::{changed_inputs, fingerprint};
 use elara_run::options::RunOptions;
@@ -113,6 +115,11 @@ fn compare_with_record(
     // Tell the user if the run fails, but with another failure than the recorded one.
     if run.fails() && Recurrence::in_run(run, &recorded.id) == Some(Recurrence::Other) {
         terminal.notice(&Recurrence::Other.verdict("the recorded run fails", &recorded.id));
+    }
+
+    let notice = second_bug_notice(job.system, &job.file(), run, &interrupt::is_interrupted);
+    if let Some(notice) = notice.map_err(|error| Failure::cannot_run(name, &error))? {
+        terminal.notice(&notice);
     }
 
     Ok(match mismatch {

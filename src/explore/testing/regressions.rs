@@ -14,7 +14,7 @@ use elara_run::{RunError, run_on};
 use crate::failure::{failure_scenario, variation_file_name};
 use crate::testing::counterexample::{explain_run, replay_hint, save};
 use crate::testing::{options_of_test, read_for};
-use crate::variations::search;
+use crate::variations::{search, second_bug_notice};
 
 /// The path itself; or if it is a folder, the JSON files in it, sorted.
 ///
@@ -87,7 +87,14 @@ fn why_not_fixed(system: &dyn System, file: &str) -> Result<Vec<String>, RunErro
         let verdict = recurrence.verdict("the recorded run fails", &failure.id);
         let mut lines = explain_run(system, scenario, &mut run);
         lines.push(format!("{verdict} ({})", replay_hint(system, scenario, file)));
+        lines.extend(second_bug_notice(system, &record, &run, &|| false)?);
         return Ok(lines);
+    }
+    if Recurrence::in_run(&run, &failure.id) >= Some(Recurrence::Moved) {
+        let names = run.known.join("`, `");
+        return Ok(vec![format!(
+            "Unknown: the recorded run has the known failure `{names}`, which may be this one."
+        )]);
     }
 
     // The recorded run no longer shows the bug, so try slightly changed copies of it.
