@@ -138,6 +138,23 @@ impl<N: Node> Cluster<N> {
         self
     }
 
+    /// Adds a liveness property under load: when the faults are over, the nodes' actions go on, and
+    /// this measure of each healed node must grow. Examples are its height, or the bytes that it
+    /// has delivered in order. It is violated if one stays the same for the limit `recovery`.
+    ///
+    /// `measure` returns a `u64`, or an `Option` that is `None` for a node that need not progress.
+    /// Clients send nothing meanwhile, and no [disruption](Nodes::disruption) happens. Half of the
+    /// seeds begin the load at once, and the others judge each `eventually` first.
+    pub fn grows<M: Into<Option<u64>>>(
+        mut self,
+        name: &'static str,
+        measure: impl Fn(&N) -> M + Send + Sync + 'static,
+    ) -> Self {
+        let invariant = Invariant::of_growth(name, move |node: &N| measure(node).into());
+        self.definition.add_invariant(invariant);
+        self
+    }
+
     crate::cluster_methods!(N: Node);
 
     #[track_caller]

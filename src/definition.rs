@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use elara_base::system::survived::{Fault, swarm_kinds};
 use elara_base::system::{
-    Ablation, Assumption, Author, DefaultClients, Description, NodeKind, OptionKind, OptionSchema,
-    SwarmKind,
+    Ablation, Assumption, Author, DefaultClients, Description, KnownBug, NodeKind, OptionKind,
+    OptionSchema, SwarmKind,
 };
 use elara_checkers::Checker;
 use elara_checkers::invariant::{Invariant, NodeType, StateFormat};
@@ -193,6 +193,19 @@ impl Definition {
         if !points.contains(&name) {
             points.push(name);
         }
+    }
+
+    #[track_caller]
+    pub fn add_known_bug(
+        &mut self,
+        name: &'static str,
+        checker: &'static str,
+        matching: &'static str,
+    ) {
+        let known = &mut self.edit_for_scenarios().known;
+        let is_taken = known.iter().any(|bug| bug.name == name);
+        assert!(!is_taken, "two known bugs are called `{name}`; rename one");
+        known.push(KnownBug { name, checker, matching });
     }
 
     /// Adds a setting that no seed varies.
@@ -452,6 +465,25 @@ macro_rules! cluster_methods {
         /// [The reference]: https://docs.rs/crate/elara/latest/source/docs/reference/claims.md
         pub fn promises(mut self, checkers: &[&'static str]) -> Self {
             self.definition.promise(checkers);
+            self
+        }
+
+        /// Marks a bug as known, so that a search goes on past it. Its failures are counted under
+        /// `name`, and fail no test. They are those of `checker`, such as an invariant or `panic`,
+        /// in whose message the regular expression `matching` is found; `""` is found in any.
+        ///
+        /// Match as narrowly as you can, because another bug with that message is hidden too.
+        ///
+        /// # Panics
+        /// If another known bug has this name.
+        #[track_caller]
+        pub fn known(
+            mut self,
+            name: &'static str,
+            checker: &'static str,
+            matching: &'static str,
+        ) -> Self {
+            self.definition.add_known_bug(name, checker, matching);
             self
         }
 

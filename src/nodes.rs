@@ -196,22 +196,42 @@ impl<N: Node, S, H> Nodes<N, S, H> {
 
     /// Adds an input, such as a proposal or a leader transfer. `draw` creates one for the node with
     /// that configuration, and `handle` performs it. Seeds decide when and where, and the shrinker
-    /// removes those that a failure does not need. None happens after the faults have ended.
+    /// removes those that a failure does not need. None happens after the faults have ended,
+    /// unless a measure must [grow](crate::Cluster::grows) under their load.
     ///
     /// Counterexamples and scenarios name an action by its `Debug` text, which must therefore
     /// show all of it, and differ from those of other calls. `draw` must depend only on its
     /// arguments. All runs choose from the same 4,096 samples of it.
     pub fn action<A: Debug + 'static>(
+        self,
+        draw: impl Fn(&mut Stream, &NodeConfig) -> A + Send + Sync + 'static,
+        handle: fn(&mut N, A, &mut Context<'_, N>),
+    ) -> Self {
+        self.with_action(draw, handle, ActionRole::Load)
+    }
+
+    /// Adds an [action](Self::action) that would keep a correct system from making progress if it
+    /// went on for ever, such as a forced election. It always ends with the faults.
+    pub fn disruption<A: Debug + 'static>(
+        self,
+        draw: impl Fn(&mut Stream, &NodeConfig) -> A + Send + Sync + 'static,
+        handle: fn(&mut N, A, &mut Context<'_, N>),
+    ) -> Self {
+        self.with_action(draw, handle, ActionRole::Disruption)
+    }
+
+    fn with_action<A: Debug + 'static>(
         mut self,
         draw: impl Fn(&mut Stream, &NodeConfig) -> A + Send + Sync + 'static,
         handle: fn(&mut N, A, &mut Context<'_, N>),
+        role: ActionRole,
     ) -> Self {
         self.code.kind.has_actions = true;
         self.code.ids.extend([CodeId::of_closure(&draw), CodeId::Function(handle as usize)]);
         // The index of this call of `action` tells its inputs from those of other calls.
         let generator = self.code.actions.len();
         self.code.actions.push(Arc::new(move |random, config| {
-            Box::new(TypedAction { action: draw(random, config), generator, handle })
+            Box::new(TypedAction { action: draw(random, config), generator, role, handle })
         }));
         self
     }
@@ -328,9 +348,17 @@ fn cast<T: 'static>(value: &impl Any) -> &T {
     (value as &dyn Any).downcast_ref().expect("only a method that replaces the value changes it")
 }
 
+/// Whether an action may go on after the faults.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ActionRole {
+    Load,
+    Disruption,
+}
+
 struct TypedAction<N: Node, A> {
     action: A,
     generator: usize,
+    role: ActionRole,
     handle: fn(&mut N, A, &mut Context<'_, N>),
 }
 
@@ -343,6 +371,10 @@ impl<N: Node, A: Debug> Debug for TypedAction<N, A> {
 impl<N: Node, A: Debug> DrawnAction<N> for TypedAction<N, A> {
     fn generator(&self) -> usize {
         self.generator
+    }
+
+    fn is_disruptive(&self) -> bool {
+        self.role == ActionRole::Disruption
     }
 
     fn perform(self: Box<Self>, node: &mut N, ctx: &mut Context<'_, N>) {

@@ -80,6 +80,8 @@ pub struct Description {
     pub default_clients: DefaultClients,
     /// The patterns that are off in a scenario that lists none.
     pub default_without: Vec<&'static str>,
+    /// The failures that each of its scenarios lists as known.
+    pub known: Vec<KnownBug>,
     /// The changes of its default scenario, each `PATH=VALUE`.
     pub default_changes: Vec<String>,
     /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of
@@ -212,6 +214,17 @@ pub static DEFAULT_DESCRIPTION: LazyLock<Arc<Description>> =
 #[doc(hidden)]
 pub type MessageFields = (&'static str, &'static [(&'static str, &'static str)]);
 
+/// A failure that a cluster's builder lists as known.
+#[derive(Clone, Debug, Hash, PartialEq, Eq)]
+pub struct KnownBug {
+    /// Its name in reports.
+    pub name: &'static str,
+    /// The checker that finds it.
+    pub checker: &'static str,
+    /// A regular expression that matches in the violation's message.
+    pub matching: &'static str,
+}
+
 impl Description {
     /// Whether reports need the `Debug` text of a message to name it. That is so if the table of
     /// names has a key for a nested variant, such as `Core(Append(`.
@@ -235,6 +248,7 @@ impl Description {
             workloads: Vec::new(),
             default_clients: DefaultClients::None,
             default_without: Vec::new(),
+            known: Vec::new(),
             default_changes: Vec::new(),
             host: HostProfile::RUST_NODES,
             file_system: FileSystem::Posix,

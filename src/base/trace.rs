@@ -244,6 +244,8 @@ pub enum Fact {
     },
     /// From now on, exactly these links pass no message: they are cut, stalled, or lose everything.
     Severed(Arc<LinkSet>),
+    /// A node got the action with this text, as part of the load in the recovery phase.
+    Acted(&'static str),
 }
 
 impl Fact {

@@ -120,6 +120,8 @@ pub struct Check {
     build: Build,
     /// Whether it inspects the memory of the nodes.
     is_invariant: bool,
+    /// Whether it is a measure that must grow under load.
+    needs_load: bool,
     is_stopped: bool,
     /// Its verdict, if it has awaited convergence until the limit. It still observes the run, to
     /// show whether traffic helps.
@@ -140,8 +142,10 @@ impl From<Box<dyn Checker>> for Check {
 
 impl From<&Invariant> for Check {
     fn from(invariant: &Invariant) -> Self {
-        let checker = Box::new(invariant.checker());
-        Self { is_invariant: true, ..Self::new(invariant.property, Interest::NONE, checker) }
+        let needs_load = invariant.needs_load();
+        let interest = if needs_load { Interest::FAULTS } else { Interest::NONE };
+        let check = Self::new(invariant.property, interest, invariant.checker());
+        Self { is_invariant: true, needs_load, ..check }
     }
 }
 
@@ -158,6 +162,7 @@ impl Check {
             instances: Vec::new(),
             build,
             is_invariant: false,
+            needs_load: false,
             is_stopped: false,
             early_verdict: None,
         }
@@ -321,6 +326,19 @@ impl Checkers {
     pub fn unconverged(&self, now: Instant) -> Vec<&'static str> {
         let waiting = self.active.iter().filter(|check| check.awaits_convergence(now, &self.run));
         waiting.map(|check| check.property.name).collect()
+    }
+
+    /// Whether a measure of the nodes must grow under load.
+    #[must_use]
+    pub fn needs_load(&self) -> bool {
+        self.active.iter().any(|check| check.needs_load && !check.is_stopped)
+    }
+
+    /// Whether such a measure has yet to grow.
+    #[must_use]
+    pub fn awaits_growth(&self, now: Instant) -> bool {
+        let mut measures = self.active.iter().filter(|check| check.needs_load && !check.is_stopped);
+        measures.any(|check| check.instances[0].awaits(now, &self.run).is_some())
     }
 
     /// Takes the final verdicts of the checkers that still await convergence, and stores them.

@@ -10,6 +10,8 @@
 //! An invariant changes no event: a run has the same digest with and without invariants, unless an
 //! `eventually` needs a longer recovery phase than the run would have had.
 
+mod growth;
+
 use std::any::{Any, TypeId, type_name};
 use std::fmt;
 use std::marker::PhantomData;
@@ -26,6 +28,7 @@ use elara_base::trace::{Event, Moment};
 use elara_base::words::format_duration;
 
 use crate::checker_set::BuiltInChecker;
+use crate::invariant::growth::{GrowthChecker, Measure};
 use crate::run_state::RunState;
 use crate::{Awaited, Evidence, Property, STEADY, Verdict, Violation, When};
 
@@ -204,8 +207,14 @@ pub struct Invariant {
     pub property: Property,
     /// The types of the cluster's kinds, which it may select.
     pub node_types: Vec<NodeType>,
+    rule: Rule,
+}
+
+enum Rule {
     /// Each run gets its own copy of the closure, which may remember earlier states.
-    new_condition: Box<dyn Fn() -> Condition + Send + Sync>,
+    Holds(Box<dyn Fn() -> Condition + Send + Sync>),
+    /// This measure of each node must grow under load.
+    Grows(Arc<Measure>),
 }
 
 impl Invariant {
@@ -227,15 +236,37 @@ impl Invariant {
             })
         };
         let property = Property::new(name, when);
-        Self { property, node_types: Vec::new(), new_condition: Box::new(new_condition) }
+        Self { property, node_types: Vec::new(), rule: Rule::Holds(Box::new(new_condition)) }
+    }
+
+    /// The property that this measure grows at each node of the type `N` for which it is not
+    /// `None`.
+    pub fn of_growth<N: 'static>(
+        name: &'static str,
+        measure: impl Fn(&N) -> Option<u64> + Send + Sync + 'static,
+    ) -> Self {
+        let rule = Rule::Grows(Arc::new(move |memory| measure(memory.downcast_ref()?)));
+        Self { property: Property::new(name, When::Eventually), node_types: Vec::new(), rule }
+    }
+
+    /// Whether it is a measure that must grow under load.
+    #[must_use]
+    pub const fn needs_load(&self) -> bool {
+        matches!(self.rule, Rule::Grows(_))
     }
 
     /// The checker for one run.
-    pub(super) fn checker(&self) -> InvariantChecker {
-        InvariantChecker {
-            name: self.property.name,
+    pub(super) fn checker(&self) -> Box<dyn BuiltInChecker> {
+        let name = self.property.name;
+        let condition = match &self.rule {
+            Rule::Holds(new_condition) => new_condition(),
+            Rule::Grows(measure) => return Box::new(GrowthChecker::new(name, Arc::clone(measure))),
+        };
+
+        Box::new(InvariantChecker {
+            name,
             when: self.property.when,
-            condition: (self.new_condition)(),
+            condition,
             types: self.node_types.clone(),
             has_held: false,
             problem: None,
@@ -243,7 +274,7 @@ impl Invariant {
             has_relapsed: false,
             seen: Vec::new(),
             dump: None,
-        }
+        })
     }
 }
 
@@ -273,7 +304,7 @@ struct Evaluation {
     since: Instant,
 }
 
-pub(super) struct InvariantChecker {
+struct InvariantChecker {
     name: &'static str,
     when: When,
     condition: Condition,

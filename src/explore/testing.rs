@@ -8,7 +8,7 @@
 mod counterexample;
 mod regressions;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
@@ -31,6 +31,7 @@ use elara_run::report::{RunReport, RunVerdict};
 use elara_run::systems::{System, shipped};
 use elara_run::{run_explained, run_on, searches_off};
 use elara_scenario::book::descriptions;
+use elara_scenario::known::KnownFailure;
 use elara_scenario::{Annotations, Scenario, ScenarioFile, seed};
 use elara_simulation::world::nemesis::Nemesis;
 
@@ -185,7 +186,10 @@ fn expect_ok_until(
 
     let is_unreached = |name: &&str| report.checkers.get(*name).is_some_and(|runs| runs.held == 0);
     expect_reached(&coverage_points(system).filter(is_unreached).collect::<Vec<_>>(), runs);
+    expect_any_ok(name, report.ok);
     print_summary(name, report.ok, &report.exposure, &report.not_tested);
+    let runs_of = |known: &KnownFailure| report.known.get(&known.name).copied().unwrap_or(0);
+    print_known(&scenario.known.iter().map(|known| (known.name.clone(), runs_of(known))).collect());
 }
 
 /// Runs a swarm's scenario once without faults and without actions, if the cluster has actions. Few
@@ -226,6 +230,18 @@ pub fn print_summary(name: &str, runs: u64, exposure: &Exposure, not_tested: &[S
         lines.push(format!("  {label:<11} {text}"));
     }
     println!("{}", lines.join("\n"));
+}
+
+/// Adds to that summary how many runs have had each of the scenario's known failures.
+pub fn print_known(runs: &BTreeMap<String, u64>) {
+    for (name, &runs) in runs {
+        let seen = if runs > 0 {
+            count_of(runs, "run")
+        } else {
+            "no run; remove it if it is fixed".to_owned()
+        };
+        println!("  {:<11} `{name}` in {seen}", "Known");
+    }
 }
 
 /// Runs a scenario with its own seed, as a sweep would, for one case of a property test. The
@@ -302,6 +318,18 @@ fn not_deterministic(system: &dyn System, seed: u64, difference: &str) -> String
 pub fn coverage_points(system: &dyn System) -> impl Iterator<Item = &'static str> {
     let properties = system.properties().into_iter();
     properties.filter(|property| property.when == When::Sometimes).map(|property| property.name)
+}
+
+/// Ends a test of the scenario `name` that has no new failure, and of whose runs `ok` were ok.
+///
+/// # Panics
+/// If there are none, unless the test has only replayed one seed.
+#[track_caller]
+pub fn expect_any_ok(name: &str, ok: u64) {
+    assert!(
+        ok > 0 || chosen_seed().is_some(),
+        "no run of {name} is ok: each has a known failure, which may hide any other"
+    );
 }
 
 /// Ends a test whose runs were all ok.

@@ -61,7 +61,8 @@ use elara::scenario::Scenario;
 use elara::system::System;
 use elara_explore::testing::{
     Exposure, ShrinkBudget, Tolerance, check_case, check_without_actions, chosen_seed,
-    coverage_points, expect_reached, not_tested, print_summary, recorded_scenario,
+    coverage_points, expect_any_ok, expect_reached, not_tested, print_known, print_summary,
+    recorded_scenario,
 };
 use proptest::arbitrary::any;
 use proptest::strategy::{Just, NewTree, Strategy, ValueTree};
@@ -127,6 +128,9 @@ struct CaseTally {
     passed: u64,
     /// The number of unknown cases that are tolerated only while they are a minority.
     unknown: u64,
+    /// The number of passed cases with each known failure, and with any of them.
+    known: BTreeMap<String, u64>,
+    with_known: u64,
     /// Whether each coverage point was reached.
     reached: BTreeMap<&'static str, bool>,
     /// proptest prints a line for each distinct reason, so all unknown runs give the first one.
@@ -188,7 +192,10 @@ impl Drop for Cases {
             let unreached = tally.reached.iter().filter(|(_, is_reached)| !**is_reached);
             expect_reached(&unreached.map(|(name, _)| *name).collect::<Vec<_>>(), tally.passed);
             if tally.passed > 0 {
-                print_summary(&tally.name, tally.passed, &tally.exposure, &tally.not_tested);
+                let ok = tally.passed - tally.with_known;
+                expect_any_ok(&tally.name, ok);
+                print_summary(&tally.name, ok, &tally.exposure, &tally.not_tested);
+                print_known(&tally.known);
             }
         }
     }
@@ -277,6 +284,11 @@ impl Case {
         }
 
         tally.passed += 1;
+        tally.with_known += u64::from(!run.known.is_empty());
+        for known in &scenario.known {
+            let has_it = run.known.contains(&known.name);
+            *tally.known.entry(known.name.clone()).or_default() += u64::from(has_it);
+        }
         if tally.passed == 1 {
             tally.not_tested = not_tested(&scenario);
             tally.name = scenario.name;

@@ -100,6 +100,7 @@ pub(super) fn kind(fact: &Fact) -> &'static str {
         Fact::Misaddressed { .. } => "misaddressed",
         Fact::LinkDown { .. } => "link-down",
         Fact::TimerFired { .. } => "timer",
+        Fact::Acted(_) => "action",
         Fact::Requested(_) => "requested",
         Fact::Addressed { .. } => "addressed",
         Fact::Replied { .. } => "replied",
@@ -177,6 +178,7 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
         }
         fact @ (Fact::Disk { .. } | Fact::DiskLost { .. }) => disk_fields(fact),
         Fact::Claimed(claim) => claims::fields(*claim, &run.overview),
+        Fact::Acted(action) => vec![("action", json!(action))],
         Fact::Covered(point) => vec![("point", json!(point))],
         Fact::FaultBegan { index, kind }
         | Fact::FaultEnded { index, kind }

@@ -262,6 +262,8 @@ fn note_missing_actions(system: &dyn System, run: &mut RunReport) {
     const NOTE: &str = "; but this run has no fault and no action. Actions are not promised, so \
         an invariant that needs one must say so, as in \"if anybody has proposed, all decide\": \
         `!nodes.iter().any(|node| node.has_proposed) || nodes.iter().all(|node| node.has_decided)`";
+    const LOAD_NOTE: &str = "; but this run has no fault. If an action hinders progress by design, \
+        declare it with `.disruption(..)`; if a node need not progress, let its measure be `None`";
 
     let is_undisturbed =
         run.overview.faults.is_empty() && run.messages.lost == 0 && run.exposure.steps == 0;
@@ -270,13 +272,14 @@ fn note_missing_actions(system: &dyn System, run: &mut RunReport) {
     }
 
     for violation in &mut run.violations {
-        let mut invariants = system.invariants().iter().map(|invariant| invariant.property.name);
-        if violation.property.when == When::Eventually
-            && invariants.any(|name| name == violation.checker)
-        {
-            violation.message.push_str(NOTE);
-            violation.found.message = violation.found.message.clone().then(NOTE);
-        }
+        let mut invariants = system.invariants().iter();
+        let note = match invariants.find(|invariant| invariant.property.name == violation.checker) {
+            Some(invariant) if invariant.needs_load() => LOAD_NOTE,
+            Some(invariant) if invariant.property.when == When::Eventually => NOTE,
+            _ => continue,
+        };
+        violation.message.push_str(note);
+        violation.found.message = violation.found.message.clone().then(note);
     }
 }
 

@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use elara_base::system::{DEFAULT_DESCRIPTION, DefaultClients, Description};
+use elara_base::system::{DEFAULT_DESCRIPTION, DefaultClients, Description, KnownBug};
 use serde_json::{Value, json};
 
 use crate::error::{Decoded, Document};
-use crate::json::{IdAllocator, Json, Origin};
+use crate::json::{IdAllocator, Json, JsonContent, Origin};
 use crate::keys::{Context, Keys};
 use crate::servers::shipped;
 use crate::workload::read_kind;
@@ -39,6 +39,23 @@ pub fn parse_tree(
 pub fn add_builder_keys(tree: &mut Json, systems: &[Arc<Description>], ids: &mut IdAllocator) {
     if let Some(keys) = default_keys(tree, systems) {
         add_default_keys(tree, &keys, ids);
+        add_known_bugs(tree, &keys["known"], ids);
+    }
+}
+
+/// Adds the builder's known failures to those of the scenario, unless it has one of the same name.
+fn add_known_bugs(tree: &mut Json, bugs: &Value, ids: &mut IdAllocator) {
+    let Some(Json { content: JsonContent::List(listed), origin, .. }) = tree.get_mut("known")
+    else {
+        return;
+    };
+
+    for bug in bugs.as_array().into_iter().flatten() {
+        let is_alike =
+            |other: &Json| other.get("name").and_then(Json::as_str) == bug["name"].as_str();
+        if !listed.iter().any(is_alike) {
+            listed.push(Json::from_value(bug.clone(), *origin, ids));
+        }
     }
 }
 
@@ -82,6 +99,10 @@ fn default_keys(json: &Json, systems: &[Arc<Description>]) -> Option<Value> {
     }
     if !system.default_without.is_empty() {
         keys["without"] = json!(system.default_without);
+    }
+    if !system.known.is_empty() {
+        let entry = |&KnownBug { name, checker, matching }| json!({ "name": name, "checker": checker, "matching": matching });
+        keys["known"] = system.known.iter().map(entry).collect();
     }
     Some(keys)
 }

@@ -145,6 +145,8 @@ enum QueuedEvent {
     Bind(u32),
     /// The recovery phase polls the clients and the checkers.
     PollRecovery,
+    /// A node gets the next action of the load in the recovery phase.
+    Load(NodeId),
     /// The swarm's scheduler polls the cluster.
     PollSwarm,
     /// The set-up of real servers times out.
@@ -319,6 +321,7 @@ impl Simulation {
             QueuedEvent::Bind(first) => self.bind_roles(first),
             QueuedEvent::SetupTimeout => self.give_up_setup(" within `setup-timeout`"),
             // This event only observes the run, so it is not counted.
+            QueuedEvent::Load(node) => self.on_load_due(node),
             QueuedEvent::PollRecovery => {
                 self.budget.refund_event();
                 self.poll_recovery();

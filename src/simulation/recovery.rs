@@ -16,11 +16,15 @@
 //! overwrite a lost write. To *settle* is to wait until no checker has [awaited](Awaited) anything
 //! for a while. A healthy system is through in about a second.
 //!
+//! If a measure of the nodes must grow, a [load] of actions comes before or between two such
+//! passes.
+//!
 //! A scenario may heal only a *core* of the nodes. The cuts that then remain are *lasting cuts*.
 //!
 //! Sources: the liveness mode of `TigerBeetle`'s VOPR, and the quiescence check of `FoundationDB`.
 
 mod convergence;
+mod load;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -39,6 +43,7 @@ use crate::client::ListedOperation;
 use crate::client::recovery::Task;
 use crate::client::workload::Repair;
 use crate::recovery::convergence::ConvergenceWait;
+use crate::recovery::load::Load;
 use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 /// The shortest time between two polls of the checkers.
@@ -77,6 +82,8 @@ enum RecoveryStep {
     ReadOnce,
     /// Runs the probes, one at a time.
     Probe,
+    /// Gives the nodes actions, until their measures have grown.
+    Load,
     /// Waits until no checker has awaited anything for this long.
     Settle(Duration),
     /// Settles after the limit has passed: the run ends as soon as a checker awaits anything, so
@@ -102,6 +109,7 @@ pub(super) struct Recovery {
     settled_since: Option<Instant>,
     has_client_given_up: bool,
     convergence: ConvergenceWait,
+    load: Option<Load>,
 }
 
 impl Simulation {
@@ -148,6 +156,16 @@ impl Simulation {
 
         let mut steps = vec![RecoveryStep::Rest];
         steps.extend(&pass);
+        // Under a partial cut, a correct node may lag for ever.
+        if self.observer.checkers.needs_load() && !self.does_cut_prevent_convergence() {
+            let at_rest = steps.clone();
+            if self.has_load_first() {
+                steps.clear();
+            }
+            steps.push(RecoveryStep::Load);
+            steps.extend(at_rest);
+        }
+
         let mut stream = Stream::new(self.options.seed, Purpose::Nemesis, RECHECK_STREAM, 0);
         if stream.below(RECHECK_ONE_IN) == 0 {
             let span = (self.options.recovery / RECHECK_DIVISOR).max(self.wait_for_timers());
@@ -258,6 +276,7 @@ impl Simulation {
                 }
             }
             RecoveryStep::Converge(offered) => self.await_convergence(offered),
+            RecoveryStep::Load => self.await_growth(),
             RecoveryStep::HealCuts if self.is_convergence_in_doubt() => self.repeat_without_cuts(),
             RecoveryStep::Read | RecoveryStep::ReadOnce | RecoveryStep::Probe
                 if !self.clients.are_done() => {}
@@ -332,6 +351,7 @@ impl Simulation {
         match self.recovery.steps.front() {
             None => self.lifecycle.end(),
             Some(RecoveryStep::Rest) => {}
+            Some(RecoveryStep::Load) => self.begin_load(),
             Some(RecoveryStep::Read | RecoveryStep::ReadOnce) => self.begin_reads(),
             Some(RecoveryStep::Probe) => {
                 self.record_milestone(Milestone::ProbesBegan);

@@ -144,6 +144,9 @@ pub trait Host {
     /// The text of one of a node's actions, chosen by a random number; `None` if it has none.
     fn choose_action(&self, node: NodeId, word: u64) -> Option<&'static str>;
 
+    /// Like [`choose_action`](Self::choose_action); also `None` if that action is disruptive.
+    fn choose_load(&self, node: NodeId, word: u64) -> Option<&'static str>;
+
     /// Whether a node has an action with this text.
     fn has_action(&self, node: NodeId, text: &str) -> bool;
 
@@ -333,6 +336,10 @@ impl<M: Clone + fmt::Debug> Host for NodeHost<M> {
 
     fn choose_action(&self, node: NodeId, word: u64) -> Option<&'static str> {
         self.processes(node).choose_action(node, word)
+    }
+
+    fn choose_load(&self, node: NodeId, word: u64) -> Option<&'static str> {
+        self.processes(node).choose_load(node, word)
     }
 
     fn has_action(&self, node: NodeId, text: &str) -> bool {

@@ -119,6 +119,7 @@ impl Fact {
             | Self::Misaddressed { .. } => Interest::ARRIVALS,
             Self::Disk { .. } | Self::DiskLost { .. } => Interest::DISK,
             Self::TimerFired { .. }
+            | Self::Acted(_)
             | Self::Requested(_)
             | Self::Addressed { .. }
             | Self::Replied { .. }

@@ -54,6 +54,12 @@ pub enum Milestone {
     /// A client or a checker has waited for the whole limit `recovery`. One more round of final
     /// reads follows, and whatever they lack is lost.
     LimitPassed,
+    /// The nodes began to get actions again, to show that they make progress under load.
+    LoadBegan,
+    /// Their measures were taken. Each must grow while that load goes on.
+    GrowthAwaited,
+    /// That load has ended.
+    LoadEnded,
 }
 
 impl Milestone {
@@ -67,6 +73,9 @@ impl Milestone {
             Self::ProbesSucceeded => "probes-succeeded",
             Self::Unserved(_) => "unserved",
             Self::LimitPassed => "limit-passed",
+            Self::LoadBegan => "load-began",
+            Self::GrowthAwaited => "growth-awaited",
+            Self::LoadEnded => "load-ended",
         }
     }
 }

@@ -117,6 +117,7 @@ impl Words<'_> {
             Fact::Misaddressed { to, kind, .. } => {
                 format!("sends message {kind} to node number {}, which does not exist", to.0)
             }
+            Fact::Acted(action) => format!("takes the action {action}"),
             Fact::LinkDown { peer } => {
                 format!("notices that its connection to {} is broken", self.node(*peer))
             }
@@ -146,6 +147,9 @@ impl Words<'_> {
             Fact::Recovery(Milestone::ProbesBegan) => "clients begin their probes".to_owned(),
             Fact::Recovery(Milestone::ProbesSucceeded) => "all probes have succeeded".to_owned(),
             Fact::Recovery(Milestone::Unserved(client)) => format!("{client} gives up for good"),
+            Fact::Recovery(Milestone::LoadBegan) => "a steady load of actions begins".to_owned(),
+            Fact::Recovery(Milestone::GrowthAwaited) => "the nodes must now progress".to_owned(),
+            Fact::Recovery(Milestone::LoadEnded) => "the load of actions ends".to_owned(),
             Fact::Recovery(Milestone::LimitPassed) => "the limit `recovery` has passed".to_owned(),
             Fact::FaultResumed { .. } => "takes effect again".into(),
             Fact::Severed(links) if links.is_empty() => "all links pass messages again".into(),

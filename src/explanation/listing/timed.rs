@@ -11,7 +11,7 @@
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact, Stage};
+use elara_base::trace::{Event, Fact, Milestone, Stage};
 use elara_base::words::{format_duration, with_thousands_separators};
 use elara_run::report::ViolationReport;
 
@@ -137,7 +137,7 @@ fn drop_silent_ticks(
     });
 }
 
-/// The kind of an event, if it is a message between nodes, or a timer.
+/// The kind of an event, if it is a message between nodes, a timer, or an action of the load.
 fn kind_of<'a>(event: &Event, renderer: &Renderer<'a>) -> Option<InputKind<'a>> {
     let node = event.node?;
     let plain = InputKind { node, peer: None, name: "", is_lost: false };
@@ -153,6 +153,7 @@ fn kind_of<'a>(event: &Event, renderer: &Renderer<'a>) -> Option<InputKind<'a>> 
             let text = renderer.run.recording.texts.get(&event.number)?;
             Some(InputKind { name: text.split(['(', ' ']).next()?, ..plain })
         }
+        Fact::Acted(action) => Some(InputKind { name: action.split(['(', ' ']).next()?, ..plain }),
         _ => None,
     }
 }
@@ -165,6 +166,7 @@ fn is_recovery(event: &Event) -> bool {
 fn is_turning_point(event: &Event) -> bool {
     is_recovery(event)
         || is_election(event)
+        || matches!(event.fact, Fact::Recovery(Milestone::LoadBegan | Milestone::LoadEnded))
         || matches!(event.fact, Fact::FaultBegan { .. } | Fact::FaultEnded { .. })
 }
 

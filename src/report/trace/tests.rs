@@ -117,7 +117,8 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
         Fact::FaultResumed { .. } => Fact::Severed(one_link().into()),
         Fact::Severed(_) => Fact::CoreHealed([NodeId(0)].into()),
         Fact::CoreHealed(_) => Fact::Recovery(Milestone::Unserved(ClientId(0))),
-        Fact::Recovery(_) => Fact::PhaseBegan(Stage::Calm),
+        Fact::Recovery(_) => Fact::Acted("Write"),
+        Fact::Acted(_) => Fact::PhaseBegan(Stage::Calm),
         Fact::PhaseBegan(_) => Fact::History(Box::new(HistoryEvent {
             at: Instant::ZERO,
             process: 0,

@@ -90,7 +90,9 @@ impl Simulation {
 
     /// Whether anything is left to judge once the lasting cuts are healed.
     pub(super) fn is_convergence_in_doubt(&self) -> bool {
-        self.recovery.convergence.has_lagged || self.options.has_check()
+        self.recovery.convergence.has_lagged
+            || self.options.has_check()
+            || self.observer.checkers.needs_load()
     }
 
     /// Stops looking for the traffic that repairs a failure, if there has been one.

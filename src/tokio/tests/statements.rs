@@ -340,6 +340,13 @@ fn rows_of_nodes() -> Vec<Row> {
             ..row("action", Effect::Reaches(&["poked"]))
         },
         Row {
+            nodes: Some(|| {
+                cluster_of(probes().disruption(|_, _| Poke, |_, _, ctx| ctx.cover("poked")))
+            }),
+            excuse: Some("actions"),
+            ..row("disruption", Effect::Reaches(&["poked"]))
+        },
+        Row {
             nodes: Some(|| cluster_of(probes().message_kind(|message| &message.0))),
             ..row(
                 "message_kind",
@@ -471,6 +478,16 @@ fn rows_of_checks() -> Vec<Row> {
             |_| "started",
             Effect::Violates("false"),
             .eventually("false", |_| false)
+        ),
+        Row {
+            nodes: Some(|| cluster().grows("constant", |_| 7)),
+            ..row("grows", Effect::Violates("constant"))
+        },
+        shared!(
+            "known",
+            |_| "started",
+            Effect::InEachRun(|run| run.known == ["old"] && !run.fails()),
+            .always("false", |_| false).known("old", "false", "from the start")
         ),
         shared!(
             "sometimes",

@@ -8,10 +8,12 @@ mod clusters;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod endless_handlers;
 mod gossip_membership;
+mod growth;
 mod options;
 mod raft_properties;
 mod random_scenarios;
 mod recovery;
+mod several_bugs;
 mod stories;
 mod switches;
 mod parts;

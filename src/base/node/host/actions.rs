@@ -27,6 +27,9 @@ pub trait DrawnAction<N: Node>: Debug {
     /// Which of its node's generators has drawn it.
     fn generator(&self) -> usize;
 
+    /// Whether it may hinder progress, so that it must end with the faults.
+    fn is_disruptive(&self) -> bool;
+
     /// Calls the handler.
     fn perform(self: Box<Self>, node: &mut N, ctx: &mut Context<'_, N>);
 }
@@ -64,6 +67,11 @@ impl<N: Node> Actions<N> {
             ));
         }
         text
+    }
+
+    /// Whether [`choose`](Self::choose) gives a disruptive action for this number.
+    pub(super) fn is_disruptive(&self, node: NodeId, word: u64) -> bool {
+        self.generate(node, word % DRAWS).is_disruptive()
     }
 
     /// The action with this text, if the generator yields one. It tries the draws in order, and

@@ -43,6 +43,7 @@ pub trait AnyProcesses<M> {
         messages: &mut MessageStore<M>,
     );
     fn choose_action(&self, node: NodeId, word: u64) -> Option<&'static str>;
+    fn choose_load(&self, node: NodeId, word: u64) -> Option<&'static str>;
     fn has_action(&self, node: NodeId, text: &str) -> bool;
     fn memory(&self, node: NodeId) -> Option<&dyn Any>;
     fn variables(&self, node: NodeId) -> Vec<(&'static str, Vec<Text>)>;
@@ -261,6 +262,11 @@ impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
 
     fn choose_action(&self, node: NodeId, word: u64) -> Option<&'static str> {
         Some(self.actions.as_ref()?.borrow_mut().choose(node, word))
+    }
+
+    fn choose_load(&self, node: NodeId, word: u64) -> Option<&'static str> {
+        let mut actions = self.actions.as_ref()?.borrow_mut();
+        (!actions.is_disruptive(node, word)).then(|| actions.choose(node, word))
     }
 
     fn has_action(&self, node: NodeId, text: &str) -> bool {

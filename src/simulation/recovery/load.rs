@@ -1,0 +1,106 @@
+//! The load under which a measure of each node must grow: a steady flow of their actions.
+//!
+//! Load can hide a divergence, because new updates repair old losses. Rest can hide starvation,
+//! because a retransmission that each update postpones then happens. So half of the seeds begin the
+//! load as soon as the faults end, and the others let the nodes converge first.
+
+use std::time::Duration;
+
+use elara_base::node::host::Input;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::trace::{Fact, Milestone, Moment};
+
+use crate::panics::run_node_code;
+use crate::{NO_CAUSE, QueuedEvent, Simulation};
+
+/// The id of the load's random stream. It cannot collide with the index of a generator.
+const LOAD_STREAM: u64 = u64::MAX - 2;
+
+/// The time between two actions of a node is `recovery` divided by one of these. In the default
+/// scenario, that is from a quarter to a thirty-second of the nodes' timeout.
+const PACE_DIVISORS: [u32; 3] = [1_200, 4_800, 9_600];
+const PACE_MIN: Duration = Duration::from_micros(1);
+
+/// The measures are taken after `recovery` divided by one of these: 5 or 25 such timeouts. By then,
+/// the work from before the load is done, which would pass for progress.
+const LEAD_DIVISORS: [u32; 4] = [60, 60, 60, 12];
+
+/// A node's action is drawn at most this often, until one is not disruptive.
+const DRAWS_MAX: u32 = 16;
+
+/// The load, while it lasts.
+pub(super) struct Load {
+    random: Stream,
+    pace: Duration,
+    /// The time until the measures are taken; `None` once they are.
+    lead: Option<Duration>,
+    /// The event of its start.
+    cause: u64,
+}
+
+impl Simulation {
+    /// Whether this seed judges progress before convergence.
+    pub(super) fn has_load_first(&self) -> bool {
+        Stream::new(self.options.seed, Purpose::Nemesis, LOAD_STREAM, 0).one_in(2)
+    }
+
+    pub(super) fn begin_load(&mut self) {
+        let mut random = Stream::new(self.options.seed, Purpose::Nemesis, LOAD_STREAM, 1);
+        let pace = (self.options.recovery / random.one_of(&PACE_DIVISORS)).max(PACE_MIN);
+        let lead = Some(self.options.recovery / random.one_of(&LEAD_DIVISORS));
+        let cause = self.record(NO_CAUSE, None, Fact::Recovery(Milestone::LoadBegan));
+        self.recovery.load = Some(Load { random, pace, lead, cause });
+
+        for node in self.options.cluster.nodes() {
+            if self.has_action(node, None) {
+                self.queue.push(self.now, QueuedEvent::Load(node));
+            }
+        }
+    }
+
+    /// Gives a node its next action, and queues the one after it. A node that is busy or left out
+    /// gets none, so the load never builds up a backlog of inputs.
+    pub(crate) fn on_load_due(&mut self, node: NodeId) {
+        let Some(Load { random, pace, cause, .. }) = &mut self.recovery.load else { return };
+        let cause = *cause;
+        let pause = *pace / 2 + Duration::from_nanos(random.below(pace.as_nanos() as u64));
+        self.queue.push(self.now + pause, QueuedEvent::Load(node));
+
+        let machine = &self.machines[node.index()];
+        let is_healed = self.observer.outcome.health.core().is_none_or(|core| core.contains(&node));
+        if !is_healed || !machine.is_up || machine.is_busy(self.now) {
+            return;
+        }
+
+        let host = &self.host;
+        let mut draws = (0..DRAWS_MAX).map(|_| random.word());
+        let Some(action) =
+            run_node_code(node, || draws.find_map(|word| host.choose_load(node, word)))
+        else {
+            return;
+        };
+
+        let cause = self.record(cause, Some(node), Fact::Acted(action));
+        self.deliver_input(node, cause, Input::Action(action));
+    }
+
+    /// Advances [`RecoveryStep::Load`](super::RecoveryStep::Load).
+    pub(super) fn await_growth(&mut self) {
+        let age = self.now.since(self.recovery.step_began);
+        let Load { lead, .. } = self.recovery.load.as_mut().expect("the step has begun");
+
+        if lead.take_if(|lead| *lead <= age).is_some() {
+            let event = self.record(NO_CAUSE, None, Fact::Recovery(Milestone::GrowthAwaited));
+            self.check_invariants(None, Moment { at: self.now, event });
+            // The limit counts from here.
+            self.recovery.step_began = self.now;
+        } else if lead.is_none()
+            && (age >= self.options.recovery || !self.observer.checkers.awaits_growth(self.now))
+        {
+            self.recovery.load = None;
+            self.record_milestone(Milestone::LoadEnded);
+            self.next_step();
+        }
+    }
+}
