@@ -101,7 +101,10 @@ fn default_keys(json: &Json, systems: &[Arc<Description>]) -> Option<Value> {
         keys["without"] = json!(system.default_without);
     }
     if !system.known.is_empty() {
-        let entry = |&KnownBug { name, checker, matching }| json!({ "name": name, "checker": checker, "matching": matching });
+        let entry = |bug: &KnownBug| {
+            let KnownBug { name, checker, matching } = bug;
+            json!({ "name": name, "checker": checker, "matching": matching })
+        };
         keys["known"] = system.known.iter().map(entry).collect();
     }
     Some(keys)
