@@ -221,12 +221,12 @@ impl<N: Node> System for Cluster<N> {
     }
 
     fn around_run(&self, planned: &PlannedRun<'_>, run: Simulate<'_>) -> HostResult {
-        let types = self.definition.node_types().iter().map(|&(id, _)| id).collect();
+        let types = self.definition.node_types();
         SandboxedCode { types, fixtures: &[], around: &|run| run() }.run(planned, run)
     }
 
     fn leaks(&self) -> Vec<String> {
-        sandboxed::leaks()
+        sandboxed::leaks(&self.definition.node_types())
     }
 
     fn checkers(&self, _: &SystemConfig) -> Vec<Box<dyn Checker>> {

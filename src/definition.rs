@@ -1,6 +1,7 @@
 //! The part of a cluster's definition that Rust nodes and async services share, and the methods of
 //! both builders.
 
+use std::any::TypeId;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -281,8 +282,8 @@ impl Definition {
         }
     }
 
-    pub(crate) fn node_types(&self) -> &[NodeType] {
-        &self.node_types
+    pub(crate) fn node_types(&self) -> Vec<TypeId> {
+        self.node_types.iter().map(|&(id, _)| id).collect()
     }
 
     #[must_use]

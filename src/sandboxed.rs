@@ -1,8 +1,7 @@
 //! Runs a user's Rust code, whether nodes or async services, in the sandbox.
 
 use std::any::TypeId;
-use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
@@ -11,9 +10,21 @@ use elara_run::RunError;
 use elara_run::systems::{HostRecord, HostResult, PlannedRun, Simulate};
 use elara_sandbox::{EscapeSite, Sandbox, Usage};
 
-thread_local! {
-    /// The escapes of the latest run that this thread has waited for.
-    static LATEST_ESCAPES: RefCell<Vec<EscapeSite>> = const { RefCell::new(Vec::new()) };
+/// What the runs of some code have shown so far, by its types.
+static HISTORIES: Mutex<BTreeMap<Vec<TypeId>, History>> = Mutex::new(BTreeMap::new());
+
+#[derive(Default)]
+struct History {
+    /// Whether a run that counts has built a `HashMap`, or has drawn random bytes.
+    is_warm: bool,
+    /// The escapes of the first run that has had any, which may start a thread for all later ones.
+    first_escapes: Vec<EscapeSite>,
+    latest_escapes: Vec<EscapeSite>,
+}
+
+fn with_history<R>(types: &[TypeId], use_it: impl FnOnce(&mut History) -> R) -> R {
+    let mut histories = HISTORIES.lock().expect("nothing panics while it has the lock");
+    use_it(histories.entry(types.to_vec()).or_default())
 }
 
 /// The code of a cluster.
@@ -36,24 +47,21 @@ impl SandboxedCode<'_> {
     /// # Errors
     /// That of `run`; or if this machine cannot start a thread.
     pub fn run(&self, planned: &PlannedRun<'_>, run: Simulate<'_>) -> HostResult {
-        static WARMED_UP: Mutex<BTreeSet<Vec<TypeId>>> = Mutex::new(BTreeSet::new());
-        let warmed_up = || WARMED_UP.lock().expect("nothing panics while it has the lock");
-
         // The self-test starts threads, which confined code may not do.
         _ = elara_sandbox::is_available();
 
-        let is_warm = planned.is_measuring || warmed_up().contains(&self.types);
-        let mut usage = self.enclose(planned, run)?;
-        if !is_warm && usage.has_drawn {
-            warmed_up().insert(self.types.clone());
-            usage = self.enclose(planned, run)?;
+        let is_warm = with_history(&self.types, |history| history.is_warm);
+        let has_drawn = self.enclose(planned, run)?;
+        if !is_warm && has_drawn {
+            // A run that measures is too short to reach all statics.
+            with_history(&self.types, |history| history.is_warm |= !planned.is_measuring);
+            self.enclose(planned, run)?;
         }
-
-        LATEST_ESCAPES.set(usage.escapes);
         Ok(HostRecord::default())
     }
 
-    fn enclose(&self, planned: &PlannedRun<'_>, run: Simulate<'_>) -> Result<Usage, RunError> {
+    /// Makes the run once. Returns whether it has built a `HashMap`, or has drawn random bytes.
+    fn enclose(&self, planned: &PlannedRun<'_>, run: Simulate<'_>) -> Result<bool, RunError> {
         let sandbox = Sandbox {
             seed: planned.seed,
             node_names: planned.config.node_names(),
@@ -65,22 +73,33 @@ impl SandboxedCode<'_> {
         let usage = sandbox.enclose(|| (self.around)(&mut || result = run())).map_err(|error| {
             RunError::of_machine(format!("cannot start the thread of a run: {error}"))
         })?;
-        result.map(|()| usage)
+
+        let Usage { has_drawn, escapes } = usage;
+        with_history(&self.types, |history| {
+            if history.first_escapes.is_empty() {
+                history.first_escapes = escapes;
+            } else {
+                history.latest_escapes = escapes;
+            }
+        });
+        result.map(|()| has_drawn)
     }
 }
 
-/// The likely reasons why this thread's latest runs differ: the functions that have used the real
-/// machine, and then what the sandbox never controls.
+/// The likely reasons why runs of the code with these types differ: the functions that have used
+/// the real machine, and then what the sandbox never controls.
 #[doc(hidden)]
 #[must_use]
-pub fn leaks() -> Vec<String> {
+pub fn leaks(types: &[TypeId]) -> Vec<String> {
     let mut leaks = Vec::new();
-    for site in LATEST_ESCAPES.take() {
-        let leak = format!("code that {}, {}", site.escape, site.place());
-        if !leaks.contains(&leak) {
-            leaks.push(leak);
+    with_history(types, |history| {
+        for site in history.latest_escapes.iter().chain(&history.first_escapes) {
+            let leak = format!("code that {}, {}", site.escape, site.place());
+            if !leaks.contains(&leak) {
+                leaks.push(leak);
+            }
         }
-    }
+    });
 
     leaks.extend(elara_sandbox::leaks().into_iter().map(String::from));
     leaks

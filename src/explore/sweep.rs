@@ -297,8 +297,8 @@ fn add_if_endless(report: &mut SweepReport, CutRun { events, seed }: CutRun) {
     }
 
     let reason = format!(
-        "the time ran out after {} events of this run, more than all others had together; its \
-         nodes may never come to rest",
+        "the time ran out after {} events of this run, more than all earlier ones had together; \
+         its nodes may never come to rest",
         with_thousands_separators(events)
     );
     report.runs += 1;

@@ -54,40 +54,35 @@ pub fn vanished_failure<'a>(
     let failure = record.annotations.failure.as_ref()?;
 
     // A replay also passes if its failure has been added to `known` since it was recorded.
-    let still_fails = replay.digest == failure.digest
-        && Recurrence::in_run(replay, &failure.id) >= Some(Recurrence::Moved);
+    let still_fails = Recurrence::in_run(replay, &failure.id) >= Some(Recurrence::Moved);
     (has_passed && !still_fails && record.annotations.expect == Expectation::Ok).then_some(failure)
 }
 
 /// The sentences for a shrunk record whose `replay` still has its failure, if the run from which it
 /// was shrunk passes now. The shrinker keeps any failure of the same checker, so it may have left
 /// one bug for an easier one.
-///
-/// # Errors
-/// If this machine cannot run the nodes.
+#[must_use]
 pub fn second_bug_notice(
     system: &dyn System,
     record: &ScenarioFile,
     replay: &RunReport,
     stop: &(dyn Fn() -> bool + Sync),
-) -> Result<Option<String>, RunError> {
-    let Some(failure) = &record.annotations.failure else { return Ok(None) };
+) -> Option<String> {
+    let failure = record.annotations.failure.as_ref()?;
     let still_fails =
         replay.fails() && Recurrence::in_run(replay, &failure.id) >= Some(Recurrence::Moved);
-    let Some(original) = record.original_run().filter(|_| still_fails) else {
-        return Ok(None);
-    };
+    let original = record.original_run().filter(|_| still_fails)?;
 
-    let run = run_valid(system, &original, &RunOptions::default(), stop)?;
+    let run = run_valid(system, &original, &RunOptions::default(), stop).ok()?;
     let has_passed = run.violations.is_empty() && is_checked(&run, &failure.id.checker);
-    Ok(has_passed.then(|| {
+    has_passed.then(|| {
         format!(
             "the shrunk run still fails, but the original run, with seed {}, no longer does. This \
              may be a second bug that the shrinker has come upon; or an edit has only changed the \
              run of that seed",
             original.seed
         )
-    }))
+    })
 }
 
 /// Tests whether a recorded failure is fixed or only hidden, by running many slightly changed
@@ -161,7 +156,12 @@ fn sample_size(system: &dyn System) -> u64 {
 fn is_checked(run: &RunReport, checker: &str) -> bool {
     // No checker looks for panics.
     let has_held = checker == PANIC.name || run.held.iter().any(|held| held == checker);
-    has_held && run.stopped.is_none() && run.violations.iter().all(|found| !found.is_excused())
+    // A known failure of that checker may be the recorded one.
+    let is_hidden = run.violations.iter().any(|found| found.checker == checker);
+    has_held
+        && !is_hidden
+        && run.stopped.is_none()
+        && run.violations.iter().all(|found| !found.is_excused())
 }
 
 /// Runs up to `count` variations. Ends early if the failure is back and its rate is measured, or if

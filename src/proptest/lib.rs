@@ -128,7 +128,7 @@ struct CaseTally {
     passed: u64,
     /// The number of unknown cases that are tolerated only while they are a minority.
     unknown: u64,
-    /// The number of passed cases with each known failure, and with any of them.
+    /// The number of cases with each known failure, and of passed cases with any of them.
     known: BTreeMap<String, u64>,
     with_known: u64,
     /// Whether each coverage point was reached.
@@ -267,6 +267,11 @@ impl Case {
 
         let mut tally = self.shared.tally();
         tally.exposure.add_run(&run);
+        for known in &scenario.known {
+            let has_it = run.known.contains(&known.name);
+            *tally.known.entry(known.name.clone()).or_default() += u64::from(has_it);
+        }
+
         if run.verdict == RunVerdict::Unknown {
             tally.unknown += u64::from(run.tolerance == Tolerance::Minority);
             if !run.tolerance.accepts(tally.unknown, tally.passed + ASSUMED_PASSES) {
@@ -285,10 +290,6 @@ impl Case {
 
         tally.passed += 1;
         tally.with_known += u64::from(!run.known.is_empty());
-        for known in &scenario.known {
-            let has_it = run.known.contains(&known.name);
-            *tally.known.entry(known.name.clone()).or_default() += u64::from(has_it);
-        }
         if tally.passed == 1 {
             tally.not_tested = not_tested(&scenario);
             tally.name = scenario.name;

@@ -45,6 +45,7 @@ use elara_base::system::SystemConfig;
 use elara_base::trace::Endpoint;
 use elara_base::words::Words;
 use elara_checkers::PANIC;
+use elara_checkers::invariant::Invariant;
 use elara_checkers::registry::DURABILITY;
 use elara_checkers::{Property, When};
 use elara_scenario::expectations::Expectation;
@@ -161,8 +162,8 @@ pub fn run_until(
 }
 
 /// Like [`run_until`], but records everything needed to explain a failure, so the nodes print their
-/// output and hit their breakpoints only once. If the trace overflows, the run is repeated without
-/// a trace.
+/// output and hit their breakpoints only once (twice if the sandbox must first initialise their lazy
+/// statics). If the trace overflows, the run is repeated without a trace.
 ///
 /// # Errors
 /// As [`run_on`].
@@ -271,11 +272,12 @@ fn note_missing_actions(system: &dyn System, run: &mut RunReport) {
         return;
     }
 
+    let has_load = system.invariants().iter().any(Invariant::needs_load);
     for violation in &mut run.violations {
         let mut invariants = system.invariants().iter();
         let note = match invariants.find(|invariant| invariant.property.name == violation.checker) {
             Some(invariant) if invariant.needs_load() => LOAD_NOTE,
-            Some(invariant) if invariant.property.when == When::Eventually => NOTE,
+            Some(invariant) if invariant.property.when == When::Eventually && !has_load => NOTE,
             _ => continue,
         };
         violation.message.push_str(note);

@@ -56,7 +56,7 @@ pub trait System: Sync {
         run().map(|()| HostRecord::default())
     }
 
-    /// The likely reasons why this thread's latest runs of its nodes differ, with their remedies.
+    /// The likely reasons why two runs of its nodes differ, with their remedies.
     #[doc(hidden)]
     fn leaks(&self) -> Vec<String> {
         Vec::new()

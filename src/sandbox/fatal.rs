@@ -23,8 +23,8 @@ use crate::{Run, Sandbox, on_run};
 
 /// The real time between two checks of a run.
 const CHECK_PERIOD: Duration = Duration::from_millis(250);
-/// A turn that lasts for this many checks is stuck. We count checks, so that an hour in a debugger
-/// is only one.
+/// A turn that lasts for this many checks is stuck. We count checks, so that an hour in which
+/// the process is stopped is only one.
 const CHECKS_MAX: u32 = 60;
 /// So is one that lasts for a second, if the process grows by this much meanwhile. The kernel would
 /// soon kill it without a word.
@@ -146,26 +146,36 @@ impl Watch {
         static REPORTING: Mutex<()> = Mutex::new(());
         let _lock = REPORTING.lock();
 
-        // The test harness would capture `eprintln!`, and never get to show it.
-        let output = &mut io::stderr();
+        let output = &mut unlocked_stderr();
         let activity = wait_for(&self.activity);
         let subject = Subject { activity, node_names: sandbox.node_names };
         _ = writeln!(output, "\nerror: with seed {}, {subject} {fatality}", sandbox.seed);
 
-        let last_words = (sandbox.last_words)();
         for panic in activity.iter().flat_map(|activity| &activity.panics).take(PANICS_SHOWN) {
             _ = writeln!(output, "It had {panic}");
         }
-        if let Some(backtrace) = activity.and_then(|_| wait_for(&self.backtrace)) {
-            for frame in own_frames(&backtrace.to_string()) {
-                _ = writeln!(output, "  {frame}");
-            }
+        _ = writeln!(output, "The process cannot go on, so this run is not shrunk.");
+        _ = writeln!(output, "{}", (sandbox.last_words)());
+
+        let backtrace = activity.and_then(|_| wait_for(&self.backtrace));
+        let frames = backtrace.map(|all| own_frames(&all.to_string())).unwrap_or_default();
+        if !frames.is_empty() {
+            _ = writeln!(output, "Backtrace:\n  {}", frames.join("\n  "));
         }
 
-        _ = writeln!(output, "The process cannot go on, so this run is not shrunk.\n{last_words}");
         // `exit` may be the call that is in progress, and cannot be entered twice.
         overrides::exit_at_once(EXIT_CODE)
     }
+}
+
+/// Standard error, without the lock that the stopped thread may hold. The test harness would also
+/// capture `eprintln!`, and never get to show it.
+fn unlocked_stderr() -> Box<dyn Write> {
+    #[cfg(unix)]
+    if let Ok(copy) = std::os::fd::AsFd::as_fd(&io::stderr()).try_clone_to_owned() {
+        return Box::new(fs::File::from(copy));
+    }
+    Box::new(io::stderr())
 }
 
 /// The value that the thread of a run is about to set; `None` if it does not within some seconds.
@@ -196,7 +206,13 @@ impl Stall {
             return None;
         }
 
-        let bytes = resident_bytes().unwrap_or(0);
+        // Somebody may step through a handler.
+        let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+        if number_in(&status, "TracerPid:") != 0 {
+            return None;
+        }
+
+        let bytes = number_in(&status, "VmRSS:") << 10;
         if self.checks == 0 {
             self.first_bytes = bytes;
         }
@@ -210,11 +226,10 @@ impl Stall {
     }
 }
 
-/// The memory that this process uses, where Linux tells it.
-fn resident_bytes() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let kilobytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    Some(kilobytes.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
+/// A number in Linux's status of a process; 0 if it is missing.
+fn number_in(status: &str, label: &str) -> u64 {
+    let rest = status.lines().find_map(|line| line.strip_prefix(label)).unwrap_or_default();
+    rest.split_whitespace().next().and_then(|number| number.parse().ok()).unwrap_or(0)
 }
 
 /// The code that was running, as the subject of a sentence.
@@ -238,6 +253,9 @@ impl fmt::Display for Subject<'_> {
         write!(f, "at {}, ", format_duration(at.since(Instant::ZERO)))?;
         match code {
             Code::Factory => write!(f, "the function that builds {node}"),
+            Code::Message(from, "message") => {
+                write!(f, "{node}'s handler of a message from {}", name(from))
+            }
             Code::Message(from, kind) => {
                 write!(f, "{node}'s handler of `{kind}` from {}", name(from))
             }
@@ -265,11 +283,17 @@ impl Run<'_> {
 
         // After an interrupt, the watch has its own reason already.
         _ = watch.fatality.set(fatality);
-        _ = watch.activity.set(Activity { turn, at, panics: turns.take_panics() });
+        let is_first =
+            watch.activity.set(Activity { turn, at, panics: turns.take_panics() }).is_ok();
         watch.waiter.unpark();
 
         turns.suspended(|| {
-            _ = watch.backtrace.set(Backtrace::force_capture());
+            // A further call means that the backtrace has crashed.
+            _ = watch.backtrace.set(if is_first {
+                Backtrace::force_capture()
+            } else {
+                Backtrace::disabled()
+            });
             watch.waiter.unpark();
             thread::sleep(REPORT_TIME_MAX);
             overrides::exit_at_once(EXIT_CODE)

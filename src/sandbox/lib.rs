@@ -299,10 +299,10 @@ impl Run<'_> {
         self.runtime.get().is_some()
     }
 
-    fn random_byte(&self) -> u8 {
+    fn random_word(&self) -> u64 {
         let is_acting = self.turns.is_acting();
         self.has_drawn.set(self.has_drawn.get() || is_acting);
-        self.entropy.borrow_mut()[usize::from(!is_acting)].word() as u8
+        self.entropy.borrow_mut()[usize::from(!is_acting)].word()
     }
 
     /// The node of the running turn.
@@ -343,8 +343,12 @@ impl Run<'_> {
         }
     }
 
-    /// Advances the clocks of the running turn's node, beyond the time of the simulation.
+    /// Advances the clocks of the acting node, beyond the time of the simulation.
     fn advance_clocks(&self, span: Duration) {
+        if !self.turns.is_acting() {
+            return;
+        }
+
         let mut waited = self.waited.borrow_mut();
         let waited = waited.entry(self.node()).or_default();
         *waited = waited.saturating_add(span);

@@ -107,7 +107,8 @@ overrides! {
     }
 
     fn clock_gettime(clock: c_int, time: *mut timespec) -> c_int {
-        in_turn(|run| run.read_clocks()).map(|clocks| {
+        in_turn(|run| {
+            let clocks = run.read_clocks();
             let now = timespec_of(if is_wall(clock) { clocks.wall } else { clocks.monotonic });
             // SAFETY: the caller provides room for a `timespec`.
             unsafe { time.write(now) };
@@ -200,7 +201,7 @@ overrides! {
 
     fn getpid() -> c_int {
         // Other code may name real files after it.
-        (in_turn(|run| run.is_confined()) == Some(true)).then_some(PROCESS_ID)
+        in_turn(|run| run.is_confined().then_some(PROCESS_ID)).flatten()
     }
 
     fn fork() -> c_int {
@@ -289,8 +290,10 @@ fn length_of_wait(run: &Run<'_>, time: &timespec, clock: Option<c_int>) -> Durat
 unsafe fn fill(bytes: *mut u8, count: usize) -> Option<()> {
     let keys = HASH_KEYS.get().map(|keys| keys.map(u64::to_ne_bytes));
     for offset in 0..count {
-        let of_keys = keys.and_then(|keys| keys.as_flattened().get(offset).copied());
-        let byte = of_keys.or_else(|| on_run(|run| run.random_byte()))?;
+        let byte = match keys {
+            Some(keys) => keys.as_flattened()[offset % size_of_val(&keys)],
+            None => on_run(|run| run.random_word() as u8)?,
+        };
         // SAFETY: the offset is within the caller's room.
         unsafe { bytes.add(offset).write(byte) };
     }
@@ -495,7 +498,8 @@ fn set_handler(signal: c_int) -> libc::sigaction {
     unsafe {
         let [mut action, mut earlier]: [libc::sigaction; 2] = mem::zeroed();
         action.sa_sigaction = on_fatal_signal as *const () as usize;
-        action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
+        // The backtrace of a damaged stack may crash too.
+        action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK | libc::SA_NODEFER;
         libc::sigaction(signal, &raw const action, &raw mut earlier);
         earlier
     }

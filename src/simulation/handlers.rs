@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use elara_base::claim::{Claim, Role};
+use elara_base::node::LinkState;
 use elara_base::node::context::{Machine, MachineParts};
 use elara_base::node::disk::{DiskAction, DiskError, DiskTicket};
 use elara_base::node::effects::Effect;
@@ -23,7 +24,7 @@ use elara_base::trace::{Fact, Moment, Stage, Stop};
 
 use crate::faults::NodeEvent;
 use crate::machine::{PendingEffect, QueuedInput};
-use crate::panics::run_node_code;
+use crate::panics::{run_node_code, run_turn};
 use crate::{NO_CAUSE, QueuedEvent, Simulation};
 
 /// The delay after which an operator restarts a node that stopped itself in the recovery phase
@@ -54,6 +55,10 @@ impl Simulation {
 
     /// Runs one handler now. Its effects start after the handler's processor time.
     fn run_handler(&mut self, node: NodeId, cause: u64, input: Input) {
+        if let Input::Link(peer, LinkState::Up) = input {
+            self.answer_hello(node, peer, cause);
+        }
+
         // Around a watched handler, the node's state is saved for the report.
         let is_watched = self.states.is_recording(self.now);
         if is_watched {
@@ -77,7 +82,7 @@ impl Simulation {
             fault_points: &machine.fault_points,
         };
         let view = Machine::new(parts).with_version(machine.version);
-        run_node_code(node, || self.host.handle(input, view, &mut machine.timers));
+        run_turn(node, || self.host.handle(input, view, &mut machine.timers));
 
         assert!(self.now <= self.effects.now, "a handler does not end before it begins");
         machine.busy_until = self.effects.now;
@@ -488,7 +493,7 @@ impl Simulation {
         let machine = &mut self.machines[node.index()];
         assert!(!machine.is_up, "only a stopped process is started");
         self.clocks.start(node, std::mem::take(&mut machine.needs_boot), self.now);
-        run_node_code(node, || {
+        run_turn(node, || {
             let _turn = begin_acting(node, self.clocks.line(node), self.now, || Code::Factory);
             self.host.start(node);
         });

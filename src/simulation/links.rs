@@ -58,8 +58,8 @@ impl Simulation {
         }
     }
 
-    /// Closes a node's connection to the peer with this identity, and opens a new one. The peer's
-    /// hello follows its messages in flight, so they all arrive on the closed connection.
+    /// Closes a node's connection to the peer with this identity, and opens a new one. The peer
+    /// answers the hello when it learns of that, so all that it sends until then is lost.
     pub(super) fn close_connection(&mut self, node: NodeId, identity: NodeId, cause: u64) {
         let cluster = &self.options.cluster;
         let mut peers: Vec<_> = cluster.nodes().collect();
@@ -81,9 +81,20 @@ impl Simulation {
             self.machines[node.index()].connections.remove(&peer);
             self.discard_queued_messages(node, peer);
             if self.is_connected(node, peer) {
+                // If both have closed the connection, their hellos cross.
+                if !self.machines[node.index()].owed_hellos.contains(&peer) {
+                    self.machines[peer.index()].owed_hellos.insert(node);
+                }
                 self.send_hello(node, peer, cause);
-                self.send_hello(peer, node, cause);
             }
+        }
+    }
+
+    /// Answers the hello of a peer that has closed its connection, before the node handles `Up`.
+    #[cold]
+    pub(super) fn answer_hello(&mut self, node: NodeId, peer: NodeId, cause: u64) {
+        if self.machines[node.index()].owed_hellos.contains(&peer) {
+            self.send_hello(node, peer, cause);
         }
     }
 
@@ -106,6 +117,7 @@ impl Simulation {
 
     /// Sends the first packet of a new connection. It has no content, so its digest is 0.
     pub(super) fn send_hello(&mut self, from: NodeId, to: NodeId, cause: u64) {
+        self.machines[from.index()].owed_hellos.remove(&to);
         let envelope =
             Envelope { from: from.into(), to: to.into(), kind: HELLO, size: HELLO_BYTES };
         self.transmit(envelope, 0, PacketContent::Hello, cause);

@@ -126,6 +126,8 @@ pub(super) struct SimulatedMachine {
     /// The connections that the process believes to be open, with their opening times. Empty
     /// without ordered links.
     pub connections: SortedMap<NodeId, Instant>,
+    /// The peers that have closed their connections, and wait for its hello.
+    pub owed_hellos: SortedSet<NodeId>,
 
     /// The number of stops and power losses. A restart that was planned for an earlier one is
     /// stale.
@@ -199,6 +201,7 @@ impl SimulatedMachine {
             roles: SortedMap::new(),
             recovering: SortedSet::new(),
             connections: SortedMap::new(),
+            owed_hellos: SortedSet::new(),
             stop_count: 0,
             stopped_by: None,
             disk_has_failed: false,

@@ -65,6 +65,12 @@ impl Simulation {
 #[inline]
 pub(super) fn run_node_code<R>(node: NodeId, run: impl FnOnce() -> R) -> R {
     let _turn = turn::begin_auxiliary(node);
+    run_turn(node, run)
+}
+
+/// Like [`run_node_code`], for code that begins its own turn.
+#[inline]
+pub(super) fn run_turn<R>(node: NodeId, run: impl FnOnce() -> R) -> R {
     RUNNING.set(Some(node));
     let result = run();
     RUNNING.set(None);

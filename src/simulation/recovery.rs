@@ -230,6 +230,7 @@ impl Simulation {
         {
             self.recovery.has_client_given_up = true;
             self.recovery.probes.clear();
+            self.end_load();
             self.record_milestone(Milestone::LimitPassed);
             self.give_up_if_untested();
             if self.is_over() {

@@ -373,6 +373,10 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         mains.map(|main| HostCode { main, execute: None, view: None, skips_destructors }).collect()
     }
 
+    fn closure_types(&self) -> Vec<TypeId> {
+        self.closures.iter().map(|closure| closure.id).collect()
+    }
+
     fn has_scripts(&self) -> bool {
         self.description().other_hosts.iter().any(|host| host.is_script)
     }
@@ -412,7 +416,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         // The events of `tracing` go to the nodes' logs.
         let log = self.log.get_or_init(|| NodeLog::simulated(self.log_level));
         let code = SandboxedCode {
-            types: self.closures.iter().map(|closure| closure.id).collect(),
+            types: self.closure_types(),
             fixtures: &self.fixtures,
             around: &|run| dispatcher::with_default(log, run),
         };
@@ -456,7 +460,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
 
     /// The sources of nondeterminism that the simulation cannot control, each with its remedy.
     fn leaks(&self) -> Vec<String> {
-        let mut all = leaks();
+        let mut all = leaks(&self.closure_types());
         all.extend(confinement::LEAKS.map(String::from));
         all
     }

@@ -15,6 +15,11 @@ use crate::primitives::time::{Instant, LinearClock};
 
 scoped_thread_local!(static TURNS: for<'a> &'a Turns<'a>);
 
+thread_local! {
+    /// Whether `TURNS` is set. Unlike that question, this one is inlined into other crates.
+    static IS_TRACKED: Cell<bool> = const { Cell::new(false) };
+}
+
 /// The distance between the hash seeds with which two nodes begin.
 const HASH_SEEDS_PER_NODE: u64 = 1 << 48;
 
@@ -94,8 +99,9 @@ impl<'a> Turns<'a> {
         }
     }
 
-    /// Calls `run`, and tracks the turns of this thread until it returns.
+    /// Calls `run`, and tracks the turns of this thread, which must have none afterwards.
     pub fn track<R>(&self, run: impl FnOnce() -> R) -> R {
+        IS_TRACKED.set(true);
         TURNS.set(self, run)
     }
 
@@ -146,20 +152,30 @@ impl<'a> Turns<'a> {
     }
 
     /// Makes this turn the current one, and returns the previous one.
+    #[inline]
     fn switch(&self, next: Option<Turn>) -> Option<Turn> {
         let previous = self.current.replace(next);
         let progress = (self.number() | 1) + 1 + u64::from(next.is_some());
         self.progress.store(progress, Ordering::Relaxed);
 
-        let Some(seed) = self.hash_seed else { return previous };
-        if let Some(node) = previous.and_then(Turn::acting_node) {
-            self.nodes.borrow_mut()[node.index()].hash_seed = seed.get();
-            seed.set(self.outer_hash_seed.get());
-        }
-        if let Some(node) = next.and_then(Turn::acting_node) {
-            self.outer_hash_seed.set(seed.replace(self.nodes.borrow()[node.index()].hash_seed));
+        let leaving = previous.and_then(Turn::acting_node);
+        let entering = next.and_then(Turn::acting_node);
+        if leaving != entering {
+            self.switch_hash_seed(leaving, entering);
         }
         previous
+    }
+
+    /// Saves the hash seed of a node, or else the outer one, and loads that of the next.
+    #[inline(never)]
+    fn switch_hash_seed(&self, leaving: Option<NodeId>, entering: Option<NodeId>) {
+        let Some(seed) = self.hash_seed else { return };
+        let mut nodes = self.nodes.borrow_mut();
+        match leaving {
+            Some(node) => nodes[node.index()].hash_seed = seed.get(),
+            None => self.outer_hash_seed.set(seed.get()),
+        }
+        seed.set(entering.map_or(self.outer_hash_seed.get(), |node| nodes[node.index()].hash_seed));
     }
 
     fn set_clock(&self, node: NodeId, clock: LinearClock, now: Instant) {
@@ -197,7 +213,7 @@ pub fn begin_acting(
     now: Instant,
     code: impl FnOnce() -> Code,
 ) -> Option<TurnGuard> {
-    TURNS.is_set().then(|| begin_with_clock(Turn { node, code: code() }, *clock, now))
+    IS_TRACKED.get().then(|| begin_with_clock(Turn { node, code: code() }, *clock, now))
 }
 
 fn begin_with_clock(turn: Turn, clock: LinearClock, now: Instant) -> TurnGuard {
@@ -211,7 +227,7 @@ fn begin_with_clock(turn: Turn, clock: LinearClock, now: Instant) -> TurnGuard {
 #[inline]
 #[must_use]
 pub fn begin_auxiliary(node: NodeId) -> Option<TurnGuard> {
-    TURNS.is_set().then(|| begin(Turn { node, code: Code::Auxiliary }))
+    IS_TRACKED.get().then(|| begin(Turn { node, code: Code::Auxiliary }))
 }
 
 fn begin(turn: Turn) -> TurnGuard {
@@ -220,7 +236,7 @@ fn begin(turn: Turn) -> TurnGuard {
 
 /// States that the current turn, an auxiliary one, goes on with this invariant.
 pub fn enter_invariant(name: &'static str) {
-    if TURNS.is_set() {
+    if IS_TRACKED.get() {
         let renamed = |turn| Turn { code: Code::Invariant(name), ..turn };
         TURNS.with(|turns| turns.current.set(turns.current().map(renamed)));
     }
@@ -240,7 +256,7 @@ pub fn note_panic(panic: &PanicHookInfo<'_>) {
 /// States that the acting node has waited for its disk until this true time.
 #[inline]
 pub(crate) fn advance(now: Instant) {
-    if TURNS.is_set() {
+    if IS_TRACKED.get() {
         TURNS.with(|turns| {
             if let Some(node) = turns.current().and_then(Turn::acting_node) {
                 turns.nodes.borrow_mut()[node.index()].now = now;

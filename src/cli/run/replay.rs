@@ -118,7 +118,7 @@ fn compare_with_record(
     }
 
     let notice = second_bug_notice(job.system, &job.file(), run, &interrupt::is_interrupted);
-    if let Some(notice) = notice.map_err(|error| Failure::cannot_run(name, &error))? {
+    if let Some(notice) = notice {
         terminal.notice(&notice);
     }
 

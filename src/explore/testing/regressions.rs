@@ -87,7 +87,7 @@ fn why_not_fixed(system: &dyn System, file: &str) -> Result<Vec<String>, RunErro
         let verdict = recurrence.verdict("the recorded run fails", &failure.id);
         let mut lines = explain_run(system, scenario, &mut run);
         lines.push(format!("{verdict} ({})", replay_hint(system, scenario, file)));
-        lines.extend(second_bug_notice(system, &record, &run, &|| false)?);
+        lines.extend(second_bug_notice(system, &record, &run, &|| false));
         return Ok(lines);
     }
     if Recurrence::in_run(&run, &failure.id) >= Some(Recurrence::Moved) {

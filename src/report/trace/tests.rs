@@ -131,10 +131,7 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
             ended_by: EndedBy::Timeout,
             lateness: Lateness::default(),
         })),
-        Fact::History(_) => {
-            let note = Note::from("a note").kind(NoteKind::Knows(NodeId(1)));
-            Fact::Note(Box::new(note))
-        }
+        Fact::History(_) => Fact::Note(Note::from("text").kind(NoteKind::Knows(NodeId(1))).into()),
         Fact::Note(_) => {
             let incident = Incident::new(IncidentKind::Log, "panic".into(), String::new());
             Fact::Incident(Box::new(incident))

@@ -17,14 +17,17 @@ use crate::{NO_CAUSE, QueuedEvent, Simulation};
 /// The id of the load's random stream. It cannot collide with the index of a generator.
 const LOAD_STREAM: u64 = u64::MAX - 2;
 
-/// The time between two actions of a node is `recovery` divided by one of these. In the default
-/// scenario, that is from a quarter to a thirty-second of the nodes' timeout.
-const PACE_DIVISORS: [u32; 3] = [1_200, 4_800, 9_600];
+/// The nodes are assumed to react to a failure within the clients' timeout, and within `recovery`
+/// divided by this. In the default scenario, that is the timeout which their timers suggest.
+const TIMEOUT_DIVISOR: u32 = 300;
+
+/// A node gets one of these numbers of actions in that time.
+const ACTIONS_PER_TIMEOUT: [u32; 3] = [4, 16, 32];
 const PACE_MIN: Duration = Duration::from_micros(1);
 
-/// The measures are taken after `recovery` divided by one of these: 5 or 25 such timeouts. By then,
-/// the work from before the load is done, which would pass for progress.
-const LEAD_DIVISORS: [u32; 4] = [60, 60, 60, 12];
+/// The measures are taken after one of these numbers of timeouts. By then, the work from before the
+/// load is done, which would pass for progress.
+const LEAD_TIMEOUTS: [u32; 4] = [5, 5, 5, 25];
 
 /// A node's action is drawn at most this often, until one is not disruptive.
 const DRAWS_MAX: u32 = 16;
@@ -47,8 +50,9 @@ impl Simulation {
 
     pub(super) fn begin_load(&mut self) {
         let mut random = Stream::new(self.options.seed, Purpose::Nemesis, LOAD_STREAM, 1);
-        let pace = (self.options.recovery / random.one_of(&PACE_DIVISORS)).max(PACE_MIN);
-        let lead = Some(self.options.recovery / random.one_of(&LEAD_DIVISORS));
+        let timeout = self.options.workload.timeout.min(self.options.recovery / TIMEOUT_DIVISOR);
+        let pace = (timeout / random.one_of(&ACTIONS_PER_TIMEOUT)).max(PACE_MIN);
+        let lead = Some(timeout * random.one_of(&LEAD_TIMEOUTS));
         let cause = self.record(NO_CAUSE, None, Fact::Recovery(Milestone::LoadBegan));
         self.recovery.load = Some(Load { random, pace, lead, cause });
 
@@ -67,9 +71,8 @@ impl Simulation {
         let pause = *pace / 2 + Duration::from_nanos(random.below(pace.as_nanos() as u64));
         self.queue.push(self.now + pause, QueuedEvent::Load(node));
 
-        let machine = &self.machines[node.index()];
-        let is_healed = self.observer.outcome.health.core().is_none_or(|core| core.contains(&node));
-        if !is_healed || !machine.is_up || machine.is_busy(self.now) {
+        let is_live = self.observer.outcome.health.live_since(node).is_some();
+        if !is_live || self.machines[node.index()].is_busy(self.now) {
             return;
         }
 
@@ -98,9 +101,15 @@ impl Simulation {
         } else if lead.is_none()
             && (age >= self.options.recovery || !self.observer.checkers.awaits_growth(self.now))
         {
-            self.recovery.load = None;
-            self.record_milestone(Milestone::LoadEnded);
+            self.end_load();
             self.next_step();
+        }
+    }
+
+    /// Ends the load, if there is one. The measures are judged now.
+    pub(super) fn end_load(&mut self) {
+        if self.recovery.load.take().is_some() {
+            self.record_milestone(Milestone::LoadEnded);
         }
     }
 }

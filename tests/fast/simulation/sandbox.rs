@@ -211,7 +211,7 @@ fn expect_fatal(cluster: &Cluster<Fragile>, parts: &[&str]) {
 
     let headline = errors.lines().find(|line| line.starts_with("error: with seed ")).unwrap();
     let (_, command) = errors.split_once("replay: ELARA_RECORD=").unwrap();
-    let (file, command) = command.trim().split_once(' ').unwrap();
+    let (file, command) = command.lines().next().unwrap().split_once(' ').unwrap();
     assert_eq!(command, format!("cargo test -p elara {}", thread::current().name().unwrap()));
 
     let again = failure_alone(test, &[("ELARA_RECORD", file)]);
@@ -232,7 +232,12 @@ fn a_stack_overflow_names_the_seed_the_node_the_input_and_the_function() {
 
 #[test]
 fn so_does_an_abort() {
-    let cluster = fragile("aborting", || std::process::abort()).always("true", |_| true);
+    let crash = || {
+        // A logger may hold this lock.
+        let _lock = std::io::stderr().lock();
+        std::process::abort()
+    };
+    let cluster = fragile("aborting", crash).always("true", |_| true);
     expect_fatal(&cluster, &["handler of `count` from n", "has aborted"]);
 }
 

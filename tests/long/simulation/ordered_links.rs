@@ -244,10 +244,14 @@ struct Closer {
     received: u64,
     connections: u64,
     has_heard_while_closed: bool,
+    /// The peer's number of the connection that it has closed last.
+    closed: Option<u64>,
+    has_heard_old_connection: bool,
 }
 
 impl Node for Closer {
-    type Message = u64;
+    /// A number, and the sender's count of connections.
+    type Message = (u64, u64);
     /// Timers need not be `Copy`.
     type Timer = String;
 
@@ -259,13 +263,19 @@ impl Node for Closer {
     fn on_timer(&mut self, timer: String, ctx: &mut Context<'_, Self>) {
         for _ in 0..3 {
             self.sent += 1;
-            ctx.broadcast(&self.sent);
+            ctx.broadcast(&(self.sent, self.connections));
         }
         ctx.set_timer(timer, Duration::from_millis(100));
     }
 
-    fn on_message(&mut self, from: NodeId, number: u64, ctx: &mut Context<'_, Self>) {
+    fn on_message(
+        &mut self,
+        from: NodeId,
+        (number, connection): (u64, u64),
+        ctx: &mut Context<'_, Self>,
+    ) {
         self.has_heard_while_closed |= !self.is_open;
+        self.has_heard_old_connection |= self.closed == Some(connection);
         assert!(self.last.replace(number).is_none_or(|last| last + 1 == number), "a gap");
 
         self.received += 1;
@@ -274,6 +284,7 @@ impl Node for Closer {
             journal.append(&mut ctx.disk(), b"closed").unwrap();
             journal.sync(&mut ctx.disk()).unwrap();
             ctx.disconnect(from);
+            self.closed = Some(connection);
             self.is_open = false;
         }
     }
@@ -293,6 +304,16 @@ fn a_node_hears_nothing_on_a_connection_that_it_has_closed_and_gets_a_new_one() 
         .always("silent", |nodes| nodes.iter().all(|node| !node.has_heard_while_closed))
         .eventually("reconnects", |nodes| nodes.iter().all(|node| node.connections >= 4))
         .expect_ok(1..=effort::sample_size(100, 1_000));
+}
+
+#[test]
+fn what_the_peer_sends_until_it_learns_of_the_close_is_lost() {
+    Cluster::of(2, |_| Closer::default())
+        .ordered_links()
+        .always("new", |nodes| nodes.iter().all(|node| !node.has_heard_old_connection))
+        .set("nemesis=[]")
+        .set(r#"network.delay={"uniform": ["10ms", "400ms"]}"#)
+        .expect_ok(1..=effort::sample_size(50, 500));
 }
 
 #[test]

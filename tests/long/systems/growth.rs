@@ -142,7 +142,8 @@ fn correct_streams_pass_also_if_a_node_is_lost() {
     streams(writers(2)).expect_ok(1..=effort::sample_size(100, 2_000));
 
     let lossy = without_measure(writers(3).may_lose(1)).survives([Fault::LastingCut]);
-    lossy.grows("delivered", Writer::delivered).expect_ok(1..=effort::sample_size(40, 1_000));
+    let lossy = lossy.grows("delivered", Writer::delivered).grows("written", |node| node.written);
+    lossy.expect_ok(1..=effort::sample_size(40, 1_000));
 }
 
 #[test]
@@ -154,6 +155,12 @@ fn starvation_passes_at_rest_and_is_found_under_load() {
     assert!(message.contains("under load after the faults"), "{message}");
     assert!(message.contains("takes the action Write (and "), "{message}");
     assert!(!message.contains("`acknowledged`"), "{message}");
+}
+
+#[test]
+fn a_generous_limit_does_not_slow_the_load_down() {
+    let cluster = streams(writers(2)).without("fixed-timer").set("recovery=30000s");
+    assert!(runs_of(&cluster, 256).any(|run| run.fails()));
 }
 
 #[test]
