@@ -3,11 +3,14 @@
 
 use std::cell::Cell;
 
-pub(crate) type ThreadId = ();
+#[derive(Clone, Copy)]
+pub(crate) struct ThreadId;
 
-pub(crate) const fn this_thread() -> ThreadId {}
+pub(crate) const fn this_thread() -> ThreadId {
+    ThreadId
+}
 
-pub(crate) const fn interrupt((): ThreadId) {}
+pub(crate) const fn interrupt(_thread: ThreadId) {}
 
 pub(crate) const fn seed_hash_maps(_keys: [u64; 2]) -> Option<&'static Cell<u64>> {
     None
