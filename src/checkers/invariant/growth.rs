@@ -19,6 +19,9 @@ use crate::invariant::{Inspection, StateDump};
 use crate::run_state::RunState;
 use crate::{Awaited, Verdict, Violation};
 
+/// Why the checker had nothing to check, if each node's measure was `None`.
+pub const NO_MEASURE: &str = "no node had this measure under load";
+
 /// The measure of a node's memory; `None` if that node need not grow.
 pub(super) type Measure = dyn Fn(&dyn Any) -> Option<u64> + Send + Sync;
 
@@ -119,6 +122,6 @@ impl BuiltInChecker for GrowthChecker {
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
-        Verdict::ok_if(self.has_grown, "no node had this measure under load")
+        Verdict::ok_if(self.has_grown, NO_MEASURE)
     }
 }

@@ -3,6 +3,7 @@
 use elara_base::primitives::time::Instant;
 use elara_base::trace::FaultKind;
 use elara_base::words::{count_of, format_duration};
+use elara_checkers::invariant::NO_MEASURE;
 use elara_checkers::{Property, Verdict};
 use elara_scenario::Scenario;
 use elara_simulation::outcome::{MissedFault, Outcome};
@@ -64,15 +65,19 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
     gaps
 }
 
-/// The number of gaps that another seed may not have: faults without effect, and unbound roles. A
-/// command that has failed is not among them, because its failure may show a bug.
+/// The number of gaps that another seed may not have: faults without effect, unbound roles, and
+/// measures that no node had. A command that has failed is not among them, because its failure may
+/// show a bug.
 pub fn count_chance_misses(outcome: &Outcome, overview: &Overview) -> usize {
     let is_failed_command = |missed: &MissedFault| {
         matches!(missed.kind, FaultKind::Administer | FaultKind::Execute)
             && overview.faults.iter().any(|span| span.index == missed.index)
     };
     let faults = outcome.missed.iter().filter(|missed| !is_failed_command(missed)).count();
-    faults + usize::from(unbound_roles(overview).is_some())
+    let lacks_measure =
+        |verdict: &Verdict| matches!(verdict, Verdict::Vacuous(why) if why == NO_MEASURE);
+    let measures = outcome.verdicts.iter().filter(|(_, verdict)| lacks_measure(verdict)).count();
+    faults + measures + usize::from(unbound_roles(overview).is_some())
 }
 
 /// Describes the first of the scenario's `roles` for which no nodes were found, if there is one.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use elara::prelude::*;
-use elara::run::{RunOptions, RunReport, run_on};
+use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use support::failure_of;
 
 const TICK: Duration = Duration::from_millis(100);
@@ -19,6 +19,7 @@ struct Writer {
     postpones: bool,
     /// A bug: only a further write retransmits.
     needs_writes: bool,
+    has_given_up: bool,
     written: u64,
     unacknowledged: BTreeSet<(NodeId, u64)>,
     received: BTreeMap<NodeId, BTreeSet<u64>>,
@@ -196,4 +197,19 @@ fn a_node_without_a_measure_need_not_grow_but_some_node_must_have_one() {
 
     let message = failure_of(|| at_rest(writers(2)).grows("none", |_| None).expect_ok(1..=20));
     assert!(message.contains("no node had this measure under load"), "{message}");
+}
+
+#[test]
+fn a_few_runs_without_any_measure_are_tolerated() {
+    // A protocol may give up in some runs, as after a failed handshake.
+    let nodes = Nodes::new("writer", 2, |config| Writer {
+        has_given_up: config.choice("handshake") == "fails",
+        ..Writer::new(config)
+    });
+    let cluster = at_rest(nodes.action(|_, _| Write, Writer::write))
+        .choice("handshake", &["1", "2", "3", "4", "5", "6", "7", "fails"])
+        .grows("delivered", |node| (!node.has_given_up).then(|| node.delivered()));
+
+    assert!(runs_of(&cluster, 30).any(|run| run.verdict == RunVerdict::Unknown));
+    cluster.expect_ok(1..=30);
 }
