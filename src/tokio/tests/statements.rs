@@ -487,7 +487,7 @@ fn rows_of_checks() -> Vec<Row> {
             "known",
             |_| "started",
             Effect::InEachRun(|run| run.known == ["old"] && !run.fails()),
-            .always("false", |_| false).known("old", "false", "from the start")
+            .always("false", |_| false).known("old", "false", "is false")
         ),
         shared!(
             "sometimes",
