@@ -173,7 +173,7 @@ impl Simulation {
             self.end_completed_drops();
         }
 
-        let (at, frame) = match sent.outcome {
+        let (at, mut frame) = match sent.outcome {
             SendOutcome::Lost(reason) => {
                 let kind = content.kind(kind, from, &*self.host);
                 content.discard(from, &mut *self.host);
@@ -196,6 +196,11 @@ impl Simulation {
 
         if self.network.is_ordered(from, to) {
             self.packets.push_to_stream(from, to, number);
+            let closed_peers = &self.machines[from.0 as usize].closed_peers;
+            if matches!(content, PacketContent::Message(_)) && closed_peers.contains(&NodeId(to.0))
+            {
+                frame = Frame::Lost;
+            }
         }
         let packet = Packet { from, to, number, epoch, kind, cause, frame, content };
         let key = self.packets.insert(packet);

@@ -56,7 +56,7 @@ impl Simulation {
     /// Runs one handler now. Its effects start after the handler's processor time.
     fn run_handler(&mut self, node: NodeId, cause: u64, input: Input) {
         if let Input::Link(peer, LinkState::Up) = input {
-            self.answer_hello(node, peer, cause);
+            self.before_link_up(node, peer, cause);
         }
 
         // Around a watched handler, the node's state is saved for the report.

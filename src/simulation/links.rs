@@ -79,6 +79,7 @@ impl Simulation {
 
         for peer in peers {
             self.machines[node.index()].connections.remove(&peer);
+            self.machines[node.index()].closed_peers.insert(peer);
             self.discard_queued_messages(node, peer);
             if self.is_connected(node, peer) {
                 // If both have closed the connection, their hellos cross.
@@ -90,9 +91,11 @@ impl Simulation {
         }
     }
 
-    /// Answers the hello of a peer that has closed its connection, before the node handles `Up`.
+    /// Prepares a node to handle `Up`: its messages now use the new connection. If the peer has
+    /// closed the old one, this answers its hello.
     #[cold]
-    pub(super) fn answer_hello(&mut self, node: NodeId, peer: NodeId, cause: u64) {
+    pub(super) fn before_link_up(&mut self, node: NodeId, peer: NodeId, cause: u64) {
+        self.machines[node.index()].closed_peers.remove(&peer);
         if self.machines[node.index()].owed_hellos.contains(&peer) {
             self.send_hello(node, peer, cause);
         }

@@ -126,6 +126,8 @@ pub(super) struct SimulatedMachine {
     /// The connections that the process believes to be open, with their opening times. Empty
     /// without ordered links.
     pub connections: SortedMap<NodeId, Instant>,
+    /// The peers whose connections the process has closed, until it learns of new ones.
+    pub closed_peers: SortedSet<NodeId>,
     /// The peers that have closed their connections, and wait for its hello.
     pub owed_hellos: SortedSet<NodeId>,
 
@@ -201,6 +203,7 @@ impl SimulatedMachine {
             roles: SortedMap::new(),
             recovering: SortedSet::new(),
             connections: SortedMap::new(),
+            closed_peers: SortedSet::new(),
             owed_hellos: SortedSet::new(),
             stop_count: 0,
             stopped_by: None,
@@ -314,6 +317,7 @@ impl SimulatedMachine {
         self.sync_causes.clear();
         self.roles.clear();
         self.connections.clear();
+        self.closed_peers.clear();
         self.power_countdown = None;
 
         // A node that stops during its first recovery has acknowledged nothing, so its next start

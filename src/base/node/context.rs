@@ -233,7 +233,7 @@ impl<'a, M, T> PartContext<'a, M, T> {
     }
 
     /// Closes the connection to a peer, for example after a protocol error. What this node has sent
-    /// still arrives, and what the peer sends until it learns of this is lost. The network then
+    /// so far still arrives, and all else on that connection is lost. The network then
     /// opens a new connection, and both nodes get [`Up`](crate::node::LinkState::Up).
     ///
     /// Without ordered links, or if there is no such peer, the test ends with an error.
