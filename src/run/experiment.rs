@@ -11,7 +11,7 @@
 //!
 //! A *swarm* is a random mix of faults that each seed chooses anew. In a *timed* run, faults begin
 //! and end at random times. In a *stepped* run, a scheduler picks each next message, timer or fault
-//! by a `StepStrategy`. That is a random *walk*, or else it aims at frequent changes of leader.
+//! by a `StepStrategy`. That is a random *walk*, short *episodes*, or frequent changes of leader.
 
 mod size;
 mod environment;
@@ -193,7 +193,7 @@ impl Experiment {
     }
 
     /// Makes this a stepped run, and records its kinds of search for the report. A random walk
-    /// counts both as `Stepped` and as `Walk`.
+    /// counts both as `Stepped` and as `Walk`, and episodes count likewise.
     fn use_steps(&mut self, strategy: &StepStrategy) {
         prepare_for_steps(&mut self.scenario, strategy);
         self.lines = vec![strategy.to_string()];
@@ -202,6 +202,9 @@ impl Experiment {
         self.searches.push(Search::Stepped);
         if strategy.is_walk() {
             self.searches.push(Search::Walk);
+        }
+        if strategy.has_episodes() {
+            self.searches.push(Search::Episodes);
         }
     }
 

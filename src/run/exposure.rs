@@ -35,6 +35,8 @@ pub enum Search {
     Stepped,
     /// That scheduler takes a random walk.
     Walk,
+    /// That scheduler plays short episodes, each of which cuts off the node that has acted last.
+    Episodes,
     /// Faults begin and end at random times.
     Timed,
     /// All links lose, duplicate or delay messages.
@@ -51,6 +53,7 @@ impl Search {
         match self {
             Self::Stepped => "runs in a chosen order of steps",
             Self::Walk => "random walks",
+            Self::Episodes => "episodes",
             Self::Timed => "runs with timed faults",
             Self::BadNetwork => "runs on a bad network",
             Self::LostNodes => "nodes that are lost for good",
@@ -372,18 +375,25 @@ impl Exposure {
             self.searches.get(&search).filter(|runs| **runs > 0).map(|runs| count_of(*runs, "run"))
         };
 
-        let part = |search, words: &str| match self.searches.get(&search) {
-            Some(runs) => format!(" ({} of them {words})", with_thousands_separators(*runs)),
-            None => String::new(),
+        // For example ` (10 of them by a random walk, 8 in episodes)`.
+        let subsets = |subsets: &[(Search, &str)]| {
+            let mut phrases = Vec::new();
+            for (search, words) in subsets {
+                let Some(&runs) = self.searches.get(search) else { continue };
+                let of_them = if phrases.is_empty() { " of them" } else { "" };
+                phrases.push(format!("{}{of_them} {words}", with_thousands_separators(runs)));
+            }
+            if phrases.is_empty() { String::new() } else { format!(" ({})", phrases.join(", ")) }
         };
 
         let mut parts = Vec::new();
         if let Some(stepped) = runs(Search::Stepped) {
-            let walks = part(Search::Walk, "by a random walk");
-            parts.push(format!("{stepped} in a chosen order of steps{walks}"));
+            let kinds =
+                subsets(&[(Search::Walk, "by a random walk"), (Search::Episodes, "in episodes")]);
+            parts.push(format!("{stepped} in a chosen order of steps{kinds}"));
         }
         if let Some(timed) = runs(Search::Timed) {
-            let bad = part(Search::BadNetwork, "on a bad network");
+            let bad = subsets(&[(Search::BadNetwork, "on a bad network")]);
             parts.push(format!("{timed} with timed faults{bad}"));
         }
 

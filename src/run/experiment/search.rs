@@ -4,8 +4,8 @@
 //! other, so it must say what it has left out.
 //!
 //! A run is *timed* if its faults come at random times, and *stepped* if a scheduler picks each
-//! next message or timer. That scheduler either aims at frequent changes of leader (*leader
-//! churn*), or takes a random *walk*.
+//! next message or timer. That scheduler aims at frequent changes of leader (*leader churn*), takes
+//! a random *walk*, or plays short *episodes*.
 
 use elara_base::trace::FaultKind;
 use elara_base::words::join_list;
@@ -27,7 +27,7 @@ const TIMED_KEYS: [&str; 4] =
 /// In a larger cluster, a few elections would use up all steps of a run.
 const STEPPED_NODES_MAX: usize = 9;
 
-/// Usually half of the seeds get leader churn, a quarter a random walk, and a quarter timed faults.
+/// Usually leader churn, episodes, a random walk and timed faults each get a quarter of the seeds.
 /// If the nodes have actions, only one seed in this many is split like that. The others get a walk.
 const USUAL_SHARES_ONE_IN: u64 = 3;
 
@@ -61,6 +61,12 @@ pub(super) fn draw(
 
     let stream = &mut stream_of(seed, "steps or times");
     if stream.one_in(2) {
+        // Where episodes are impossible, leader churn gets their share.
+        if stream.one_in(2)
+            && let Some(episodes) = StepStrategy::episodes(seed, faults)
+        {
+            return Some(episodes);
+        }
         return Some(StepStrategy::leader_churn(seed, faults));
     }
     let is_timed = stream.one_in(2);

@@ -75,7 +75,7 @@ const REDUCTIONS: [Reduction; 9] = [
 const STEPPED_REDUCTIONS: [Reduction; 5] =
     [("nodes", &["cluster.nodes"], fewer_nodes_for_steps), CLIENTS, KEYS, MIX, LIMITS];
 
-/// The reductions of a random walk.
+/// The reductions of a random walk, and of a run with episodes.
 const WALK_REDUCTIONS: [Reduction; 6] =
     [NODES, CLIENTS, KEYS, MIX, LIMITS, ("losses", &["disk.survival"], lose_all_unsynced)];
 
@@ -92,7 +92,7 @@ pub(super) fn draw(
     }
 
     let reductions: &[_] = match strategy {
-        Some(strategy) if strategy.is_walk() => &WALK_REDUCTIONS,
+        Some(strategy) if strategy.is_walk() || strategy.has_episodes() => &WALK_REDUCTIONS,
         // Membership changes make the cluster smaller by themselves, so all nodes are kept.
         Some(strategy) if strategy.reconfigures() => &STEPPED_REDUCTIONS[1..],
         Some(_) => &STEPPED_REDUCTIONS,

@@ -1,18 +1,21 @@
-//! The scheduler of stepped runs, with its two searches. The *budget* is the number of steps that
+//! The scheduler of stepped runs, with its three searches. The *budget* is the number of steps that
 //! it may still take.
 //!
 //! - [`leader_churn`] runs one short term after another. It finds the bugs that need several
 //!   leaders in a row.
 //! - [`walk`] takes random steps, with weights that each seed draws. It finds the bugs that need
 //!   several features at once, such as a snapshot during a change of the members.
+//! - [`episodes`] follows one chain of messages, and then cuts off its last node. It finds the bugs
+//!   whose damage a cluster repairs at once.
 //!
-//! Both make the same moves: `traffic` delivers messages, `time` fires timers, `inputs` sends
+//! All make the same moves: `traffic` delivers messages, `time` fires timers, `inputs` sends
 //! requests, `restarts` stops nodes, and `stalls` delays their background work. The
 //! [`StepStrategy`] of the seed says how much of each a run has.
 //!
 //! The scheduler knows no protocol. It sees the kinds of messages, the roles and the replies. If
 //! nodes claim no roles, it takes a node that broadcasts for the leader.
 
+mod episodes;
 mod inputs;
 mod leader_churn;
 mod restarts;
@@ -33,7 +36,7 @@ use crate::steps::scheduler::restarts::HandlerCounts;
 use crate::steps::scheduler::time::FREE_TICKS;
 use crate::steps::scheduler::traffic::Traffic;
 use crate::steps::stepper::Stepper;
-use crate::steps::strategy::{Percent, StepStrategy};
+use crate::steps::strategy::{Percent, StepSearch, StepStrategy};
 use crate::steps::timers::SILENT_TICKS_MAX;
 use crate::world::nemesis::swarm::stream_of;
 
@@ -185,9 +188,10 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     /// Spends this many steps on the search of the seed.
     fn search(&mut self, steps: u64) {
         self.steps_left = steps;
-        match self.strategy.walk {
-            Some(weights) => self.walk(&weights),
-            None => self.churn_leaders(),
+        match self.strategy.search {
+            StepSearch::LeaderChurn => self.churn_leaders(),
+            StepSearch::Walk(weights) => self.walk(&weights),
+            StepSearch::Episodes(chances) => self.play_episodes(&chances),
         }
     }
 
@@ -234,8 +238,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     }
 
     /// Plays a step that calls a handler of this node. Then it may partition the network or restart
-    /// the node, above all if the node has just won an election or a client's operation has
-    /// succeeded.
+    /// the node, above all if the node has just won an election.
     fn play_step(&mut self, node: NodeId, step: Step) -> Reaction {
         let role_before = self.stepper.role(node);
         let sent_before = self.messages_sent();
@@ -281,8 +284,6 @@ impl<'a, 'b> Scheduler<'a, 'b> {
             } else {
                 self.strategy.cut_at_election / 2
             }
-        } else if has_served {
-            self.strategy.cut_at_commit
         } else {
             self.strategy.cut_at_any_step
         };

@@ -1,14 +1,15 @@
 //! The strategy of a stepped run: the probabilities with which its scheduler makes each choice.
 //!
-//! A run uses one of two searches. *Leader churn* runs one short term after another: only the nodes
-//! on one side of a partition hear each other, and a *cut* draws a new side. A *walk* makes random
-//! moves.
+//! A run uses one of three searches. *Leader churn* runs one short term after another: only the
+//! nodes on one side of a partition hear each other, and a *cut* draws a new side. A *walk* makes
+//! random moves. An *episode* follows one chain of messages, and then cuts off its last node.
 //!
 //! A run with few kinds of faults finds more than a run with a little of everything: a restart
 //! removes the stale state that one bug needs, and an old message repairs the log that another
 //! needs. So each seed adds few kinds, and draws its own chances (Groce et al. 2012, *Swarm
 //! Testing*). The values for leader churn were chosen with the benchmark in
-//! `tests/benchmarks/consensus`, and those for walks with the one in `tests/benchmarks/production`.
+//! `tests/benchmarks/consensus`, those for walks with the one in `tests/benchmarks/production`, and
+//! those for episodes with both.
 
 use std::fmt;
 
@@ -22,7 +23,10 @@ const EXTRA_ONE_IN: u64 = 3;
 /// The steps of a run with leader churn. They suffice for some dozens of terms.
 const CHURN_STEPS: u64 = 1_200;
 
-/// The share of actions among the requests of a run with leader churn.
+/// The steps of a run with episodes. They suffice for some dozens of them.
+const EPISODE_STEPS: u64 = 2_000;
+
+/// The share of actions among the requests of a run with leader churn or episodes.
 const ACTION: Percent = 30;
 
 /// A chance, from 0 to 100.
@@ -109,6 +113,30 @@ impl MoveWeights {
     }
 }
 
+/// The chances that only a run with episodes has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct EpisodeChances {
+    /// The mean number of moves after which the chain ends at the latest.
+    pub moves: u64,
+    /// The next message is one of the newest.
+    pub follow: Percent,
+    /// An input is a request, and not a timeout.
+    pub request: Percent,
+    /// A node that has changed its role restarts, and recovers before its messages arrive.
+    pub restart: Percent,
+    /// The node that was cut off stands for election.
+    pub reelect: Percent,
+}
+
+/// The search of a stepped run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum StepSearch {
+    #[default]
+    LeaderChurn,
+    Walk(MoveWeights),
+    Episodes(EpisodeChances),
+}
+
 /// The chances with which the scheduler makes its choices. Each percentage is the chance of the
 /// event that its comment describes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -116,12 +144,13 @@ pub struct StepStrategy {
     pub(crate) allowed: StepFaults,
     /// The budget of the run.
     pub(crate) steps: u64,
-    /// The weights of the moves, if the run is a random walk. Otherwise it has leader churn.
-    pub(crate) walk: Option<MoveWeights>,
+    pub(crate) search: StepSearch,
     /// When a walk has no message to deliver, a leader gets a request.
     pub(crate) load: Percent,
     /// Otherwise, the next timer is that of any node, and not the earliest.
     pub(crate) uneven_time: Percent,
+    /// The next message of a walk is any that can arrive, and not the oldest.
+    pub(crate) reorder: Percent,
     /// How many messages in a thousand get a fault, and the faults from which each is chosen.
     pub(crate) disturb: u64,
     pub(crate) disturbances: [Disturbance; 3],
@@ -130,12 +159,10 @@ pub struct StepStrategy {
     pub(crate) reelect_former: Percent,
     /// The candidate's voters are the nodes that have not heard a leader for the longest time.
     pub(crate) stale_voters: Percent,
-    /// Whether time jumps ahead in elections, as after a pause, so that leases expire.
+    /// Whether a node that is to time out jumps to any of its timers, as after a pause.
     pub(crate) skips_time: bool,
     /// A new side is drawn when a node begins to lead.
     pub(crate) cut_at_election: Percent,
-    /// A new side is drawn when the operation of a client succeeds.
-    pub(crate) cut_at_commit: Percent,
     /// Such a side is a minority.
     pub(crate) minority: Percent,
     /// Such a side, if it is no minority, has all nodes; so do the voters of an election.
@@ -143,10 +170,6 @@ pub struct StepStrategy {
 
     /// The mean number of requests and heartbeats in a term.
     pub(crate) term_inputs: u64,
-    /// The next request or heartbeat follows before any message has arrived.
-    pub(crate) pipeline: Percent,
-    /// The next message is any within the side, and not the oldest.
-    pub(crate) reorder: Percent,
     /// A message that had to wait for its side still arrives.
     pub(crate) resume: Percent,
 
@@ -202,12 +225,9 @@ impl StepStrategy {
             stale_voters: random.one_of(&[50, 100, 100]),
             skips_time: random.one_in(2),
             cut_at_election: random.one_of(&[50, 100, 100]),
-            cut_at_commit: random.one_of(&[0, 50]),
             minority: random.one_of(&[50, 80, 90]),
             everybody: random.one_of(&[5, 5, 20, 20, 50]),
             term_inputs: random.one_of(&[1, 2, 2, 4, 4, 12]),
-            pipeline: random.one_of(&[0, 0, 50]),
-            reorder: random.one_of(&[0, 30, 100]),
             resume: random.one_of(&[0, 0, 25, 50]),
             ..Self::default()
         };
@@ -222,7 +242,6 @@ impl StepStrategy {
             strategy.cut_at_election = 100;
             strategy.minority = 90;
             strategy.everybody = 5;
-            strategy.cut_at_commit = 0;
             strategy.term_inputs = 4;
 
             let allows_extras = random.one_in(3);
@@ -259,7 +278,7 @@ impl StepStrategy {
         let mut strategy = Self {
             allowed,
             steps: random.one_of(&[400, 1_200, 3_000]),
-            walk: Some(MoveWeights::of_seed(allowed, random)),
+            search: StepSearch::Walk(MoveWeights::of_seed(allowed, random)),
             load: random.one_of(&[10, 30, 60]),
             uneven_time: random.one_of(&[0, 30, 100]),
             reorder: random.one_of(&[0, 30, 100]),
@@ -289,16 +308,65 @@ impl StepStrategy {
         strategy
     }
 
+    /// Picks the chances of this seed's episodes. They are either about elections and restarts, or
+    /// about requests. `None` if messages cannot overtake each other.
+    #[must_use]
+    pub fn episodes(seed: u64, allowed: StepFaults) -> Option<Self> {
+        if !allowed.reordering {
+            return None;
+        }
+
+        let random = &mut stream_of(seed, "the episodes");
+        let mut strategy = Self {
+            allowed,
+            steps: EPISODE_STEPS,
+            action: ACTION,
+            skips_time: random.one_in(2),
+            ..Self::default()
+        };
+        let mut chances = EpisodeChances {
+            moves: random.one_of(&[12, 24, 48]),
+            follow: random.one_of(&[60, 75, 90]),
+            request: random.one_of(&[50, 90]),
+            restart: 0,
+            reelect: random.one_of(&[0, 30, 70]),
+        };
+
+        if random.one_in(EXTRA_ONE_IN) {
+            chances.request = random.one_of(&[0, 30]);
+            if allowed.has_restarts() {
+                chances.restart = 90;
+                strategy.interrupt = random.one_of(&[0, 60]);
+            }
+        } else if allowed.reconfigurations {
+            strategy.reconfigure = random.one_of(&[0, 10]);
+            strategy.few_members = 60;
+        }
+        Some(Self { search: StepSearch::Episodes(chances), ..strategy })
+    }
+
     /// Whether the run is a random walk.
     #[must_use]
     pub const fn is_walk(&self) -> bool {
-        self.walk.is_some()
+        matches!(self.search, StepSearch::Walk(_))
+    }
+
+    /// Whether the run consists of episodes.
+    #[must_use]
+    pub const fn has_episodes(&self) -> bool {
+        matches!(self.search, StepSearch::Episodes(_))
     }
 
     /// The scheduler's settings for a healthy cluster: all chances of a disturbance are 0, so each
     /// new message arrives, once and in order.
     pub(crate) fn undisturbed(&self) -> Self {
         Self { allowed: self.allowed, action: ACTION, ..Self::default() }
+    }
+
+    /// The same settings, but the voters of a candidate are those that know least of the last
+    /// leader, and each new leader is left with a minority.
+    pub(crate) const fn isolating_new_leaders(&self) -> Self {
+        Self { stale_voters: 100, cut_at_election: 100, minority: 100, ..*self }
     }
 
     /// Whether the members change.
@@ -317,8 +385,9 @@ impl StepStrategy {
 impl fmt::Display for StepStrategy {
     /// For example: `a stepped run: leader churn, with old messages, restarts`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let has_move = |wanted| self.walk.is_some_and(|weights| weights.has(wanted));
-        let has_restarts = self.interrupt + self.restart_at_new_role + self.restart > 0;
+        let has_move = |wanted| matches!(self.search, StepSearch::Walk(moves) if moves.has(wanted));
+        let has_restarts = self.interrupt + self.restart_at_new_role + self.restart > 0
+            || matches!(self.search, StepSearch::Episodes(chances) if chances.restart > 0);
         let extras = [
             ("changes of members", self.reconfigures()),
             ("old messages", self.old_message > 0 || has_move(Move::OldMessage)),
@@ -328,7 +397,11 @@ impl fmt::Display for StepStrategy {
         let drawn: Vec<&str> =
             extras.iter().filter(|(_, is_drawn)| *is_drawn).map(|(name, _)| *name).collect();
 
-        let search = if self.is_walk() { "a random walk" } else { "leader churn" };
+        let search = match self.search {
+            StepSearch::LeaderChurn => "leader churn",
+            StepSearch::Walk(_) => "a random walk",
+            StepSearch::Episodes(_) => "episodes",
+        };
         write!(f, "a stepped run: {search}")?;
         if drawn.is_empty() { Ok(()) } else { write!(f, ", with {}", drawn.join(", ")) }
     }

@@ -55,7 +55,8 @@ impl Scheduler<'_, '_> {
         while self.spend_step() {
             self.run_term();
             self.maybe_restore_members();
-            self.election();
+            let candidate = self.choose_candidate();
+            self.elect(candidate);
         }
     }
 
@@ -72,10 +73,7 @@ impl Scheduler<'_, '_> {
             }
 
             self.maybe_deliver_old(node);
-            // At times, the next input comes before the messages of this one have arrived.
-            if !self.chance(self.strategy.pipeline) {
-                self.deliver_within_side();
-            }
+            self.deliver_within_side();
         }
         self.deliver_within_side();
     }
@@ -94,18 +92,14 @@ impl Scheduler<'_, '_> {
     }
 
     /// Gives a candidate a majority, and lets nodes time out until one of them leads.
-    fn election(&mut self) {
+    pub(super) fn elect(&mut self, candidate: NodeId) {
         let won_before = self.elections_won;
-        let candidate = self.choose_candidate();
         let voters = self.choose_voters(candidate);
         self.set_partition(voters);
 
         // If the nodes report no roles, we assume that the candidate will win.
         if !self.sees_roles {
             self.set_leader(candidate);
-        }
-        if self.strategy.skips_time {
-            self.skip_time();
         }
         self.deliver_within_side();
 

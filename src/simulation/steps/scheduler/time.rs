@@ -77,20 +77,6 @@ impl Scheduler<'_, '_> {
         self.views[node.index()].ticks_max = TICKS_MIN;
     }
 
-    /// Lets time pass for all nodes, until some timer of the side is due. Leases may then have
-    /// expired, although no timer has fired.
-    pub(super) fn skip_time(&mut self) {
-        let now = self.stepper.simulation.now;
-        let mut timers: Vec<HeldTimer> = self.timers_of_side().collect();
-        timers.retain(|timer| timer.deadline > now);
-
-        if let Some(timer) = self.random.pick(&timers)
-            && self.spend_step()
-        {
-            self.stepper.begin(Step::Wait(timer.deadline.since(now)));
-        }
-    }
-
     /// Fires the next timer of the whole side, as a timed run would.
     pub(super) fn fire_earliest_timer(&mut self) {
         if let Some(earliest) = self.timers_of_side().min_by_key(|timer| timer.deadline) {

@@ -82,13 +82,18 @@ impl Scheduler<'_, '_> {
     /// Changes the partition, so that only these nodes reach each other. The messages between them
     /// that the old partition has held up become deliverable, or are lost.
     pub(super) fn set_partition(&mut self, side: Vec<NodeId>) {
+        self.set_partition_resuming(side, self.strategy.resume);
+    }
+
+    /// Like [`set_partition`](Self::set_partition). `resume` is the chance that a message which the
+    /// old partition has held up still arrives.
+    pub(super) fn set_partition_resuming(&mut self, side: Vec<NodeId>, resume: Percent) {
         self.side = side;
 
         let mut waiting = std::mem::take(&mut self.traffic.stalled);
-        // `strategy.resume` is the chance that a message which the partition held up still arrives.
         if !self.is_ordered() {
-            waiting.retain(|&id| !self.is_within_side(id) || self.chance(self.strategy.resume));
-        } else if !self.chance(self.strategy.resume) {
+            waiting.retain(|&id| !self.is_within_side(id) || self.chance(resume));
+        } else if !self.chance(resume) {
             // A connection loses messages only when it breaks.
             for &id in &waiting {
                 let &HeldMessage { from, to, .. } = self.message(id);
@@ -121,6 +126,12 @@ impl Scheduler<'_, '_> {
             }
             self.maybe_deliver_old(self.message(id).to);
         }
+    }
+
+    /// The messages from `first` on that the partition holds up, oldest first.
+    pub(super) fn stalled_since(&self, first: MessageId) -> Vec<MessageId> {
+        let still_waits = |id: &MessageId| *id >= first && !self.message(*id).has_arrived;
+        self.traffic.stalled.iter().copied().filter(still_waits).collect()
     }
 
     /// How much rarer the kind of this message is than the average kind, in percent: 100 for an
@@ -265,7 +276,7 @@ impl Scheduler<'_, '_> {
     }
 
     /// The messages to a node that can come back, the latest first.
-    fn latest_to(&self, node: NodeId) -> impl Iterator<Item = MessageId> {
+    pub(super) fn latest_to(&self, node: NodeId) -> impl Iterator<Item = MessageId> {
         self.traffic.inboxes[node.index()].iter().rev().take(REDELIVERY_WINDOW).copied()
     }
 
@@ -277,7 +288,7 @@ impl Scheduler<'_, '_> {
         let is_inside = |node| self.side.contains(&node) || spared.contains(&node);
         let is_outside = |node| !self.side.contains(&node) || spared.contains(&node);
         (is_inside(from) && is_inside(to))
-            || (self.strategy.walk.is_some() && is_outside(from) && is_outside(to))
+            || (self.strategy.is_walk() && is_outside(from) && is_outside(to))
     }
 
     pub(super) fn message(&self, id: MessageId) -> &HeldMessage {
