@@ -70,9 +70,7 @@ mod tests {
 
     use super::*;
     use crate::counterexamples::subject;
-
-    /// The guiding bugs that the search misses. `docs/explanation/search.md` says why.
-    const MISSED: [&str; 2] = ["durable-view", "accept-raises-promise"];
+    use crate::subject::Bug;
 
     /// Reads a file of this package, given without its extension.
     fn load(system: &dyn System, file: &str) -> Scenario {
@@ -98,14 +96,39 @@ mod tests {
 
     #[test]
     fn the_search_finds_the_bugs_that_have_guided_it() {
+        let assert_found = |subject: &Subject, bug: &Bug| {
+            let found = score::first_failure(subject, bug, 0..4 * score::CASES);
+            assert!(found.is_some(), "{} is no longer found", bug.name);
+        };
         for subject in guiding() {
-            for bug in subject.bugs {
-                if !MISSED.contains(&bug.name) {
-                    let found = score::first_failure(&subject, bug, 0..4 * score::CASES);
-                    assert!(found.is_some(), "{} is no longer found", bug.name);
-                }
-            }
+            subject.bugs.iter().for_each(|bug| assert_found(&subject, bug));
         }
+
+        // This one was set aside at first, but has since guided the episodes.
+        let snapshots = subject("raft-snapshots");
+        let stale_read = snapshots.bugs.iter().find(|bug| bug.name == "fresh-read-context");
+        assert_found(&snapshots, stale_read.expect("it exists"));
+    }
+
+    #[test]
+    fn a_failure_in_episodes_shrinks_to_steps_that_replay() {
+        let paxos = paxos::subject();
+        let system = &*paxos.system;
+        let mut scenario = paxos.swarm.clone();
+        scenario.without = vec!["accept-raises-promise".to_owned()];
+        let fails_in_episodes = |seed: &u64| {
+            let options = RunOptions { seed: Some(*seed), ..RunOptions::default() };
+            let run = run_on(system, &scenario, &options).expect("it is valid");
+            let summary = run.exposure.summary(&[]);
+            run.fails() && summary.iter().any(|(_, line)| line.contains("1 of them in episodes"))
+        };
+        let seed = (0..4 * score::CASES).find(fails_in_episodes).expect("the search finds it");
+
+        let failing = Scenario { seed, ..scenario };
+        let shrunk = shrink(system, &failing, &ShrinkOptions::default()).expect("it fails");
+        assert!(matches!(shrunk.after.steps, Some(..=60)), "{:#?}", shrunk.explanation());
+        let replay = run_on(system, &shrunk.record.scenario, &RunOptions::default());
+        assert!(replay.expect("it is valid").fails());
     }
 
     #[test]

@@ -45,7 +45,14 @@ fn the_search_finds_the_known_bug_with_request_snapshot() {
     assert_eq!(first_violation(&scenario, 3_000).as_deref(), Some("promises-are-kept"));
 }
 
-/// The search does not find this one reliably, so its steps are written by hand.
+/// `findings.rs` shows this one too.
+#[test]
+fn the_search_finds_the_known_stale_read() {
+    let known = cluster().without(UNIQUE_READS).scenario();
+    assert_eq!(first_violation(&known, 1_000).as_deref(), Some("committed-log"));
+}
+
+/// These steps are written by hand. They also show that the safeguard prevents it.
 #[test]
 fn steps_show_the_known_stale_read() {
     let mut scenario = load_for(&cluster(), "scenarios/findings/repeated-read.json");
