@@ -1,53 +1,53 @@
-//! `production-bugs CRATE SEARCHER FIRST_SEED` runs seeds on one thread until one fails, and prints
-//! that seed with the kind of its failure. `score` calls it, and limits its time.
+//! `production-bugs CRATE SEARCHER FIRST_SEED` runs seeds on one thread, and prints each one that
+//! fails with the kind of its failure. `score` calls it, and ends it.
 
 mod handwritten;
 
-use std::num::{NonZeroU64, NonZeroUsize};
 use std::panic::{self, catch_unwind};
 
-use elara::explore::{Pool, Seeds, SweepOptions, sweep};
 use elara::prelude::*;
+use elara::run::{RunOptions, run_on};
 
-/// More than a search reaches in its time.
-const SEEDS: u64 = 1_000_000;
+/// Runs one seed, and returns the kind of its failure.
+type Searcher = Box<dyn Fn(u64) -> Option<String>>;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let first_seed = arguments.get(2).and_then(|seed| seed.parse().ok());
 
-    let (seed, kind) = match (&arguments[..], first_seed) {
-        (["raft", "elara", _], Some(seed)) => with_elara(&elara_raft::cluster(), seed),
-        (["raft", "loop", _], Some(seed)) => with_loop(seed),
-        (["omnipaxos", "elara", _], Some(seed)) => with_elara(&elara_omnipaxos::cluster(), seed),
+    let (searcher, first_seed) = match (&arguments[..], first_seed) {
+        (["raft", "elara", _], Some(seed)) => (with_elara(elara_raft::cluster()), seed),
+        (["raft", "loop", _], Some(seed)) => (with_loop(), seed),
+        (["omnipaxos", "elara", _], Some(seed)) => (with_elara(elara_omnipaxos::cluster()), seed),
         _ => {
             eprintln!("usage: production-bugs raft|omnipaxos elara|loop FIRST_SEED");
             return ExitCode::from(2);
         }
     };
-    println!("{kind} (seed {seed})");
+
+    for seed in first_seed..u64::MAX {
+        if let Some(kind) = searcher(seed) {
+            println!("{kind} (seed {seed})");
+        }
+    }
     ExitCode::SUCCESS
 }
 
-/// The sweep of `expect_ok`, without the shrinking.
-fn with_elara<N: Node>(cluster: &Cluster<N>, from: u64) -> (u64, String) {
-    let options = SweepOptions {
-        seeds: Seeds { from, to: from + SEEDS },
-        failures_max: Some(NonZeroU64::MIN),
-        pool: Pool::new(NonZeroUsize::MIN),
-        ..SweepOptions::default()
-    };
-    let report = sweep(cluster, &cluster.scenario(), &options).expect("the scenario is valid");
-    let run = report.first_failure.expect("the time ends before the seeds");
-    (run.seed, run.violations[0].checker.clone())
+/// The runs of `expect_ok`, without the shrinking.
+fn with_elara<N: Node>(cluster: Cluster<N>) -> Searcher {
+    let scenario = cluster.scenario();
+    Box::new(move |seed| {
+        let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+        let run = run_on(&cluster, &scenario, &options).expect("the scenario is valid");
+        run.fails().then(|| run.violations[0].checker.clone())
+    })
 }
 
-fn with_loop(from: u64) -> (u64, String) {
+fn with_loop() -> Searcher {
     panic::set_hook(Box::new(|_| {}));
-    let failure = |seed| {
+    Box::new(|seed| {
         let result = catch_unwind(|| handwritten::run(seed)).unwrap_or(Err("panic"));
-        Some((seed, result.err()?.to_owned()))
-    };
-    (from..from + SEEDS).find_map(failure).expect("the time ends before the seeds")
+        result.err().map(str::to_owned)
+    })
 }
