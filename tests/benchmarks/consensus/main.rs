@@ -97,7 +97,8 @@ mod tests {
     #[test]
     fn the_search_finds_the_bugs_that_have_guided_it() {
         let assert_found = |subject: &Subject, bug: &Bug| {
-            let found = score::first_failure(subject, bug, 0..4 * score::CASES);
+            let seeds = score::FIRST_SEED..score::FIRST_SEED + 4 * score::CASES;
+            let found = score::first_failure(subject, bug, seeds);
             assert!(found.is_some(), "{} is no longer found", bug.name);
         };
         for subject in guiding() {
@@ -140,7 +141,8 @@ mod tests {
         let is_stepped_failure = |seed: &u64| {
             let options = RunOptions { seed: Some(*seed), ..RunOptions::default() };
             let run = run_on(system, &scenario, &options).expect("it is valid");
-            run.verdict == RunVerdict::Violation && run.exposure.steps > 0
+            let has_two_leaders = run.violations.iter().any(|it| it.checker == "election-safety");
+            has_two_leaders && run.exposure.steps > 0
         };
         let seed = (1..score::CASES).find(is_stepped_failure).expect("the search finds it");
 

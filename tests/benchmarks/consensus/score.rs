@@ -15,7 +15,7 @@ pub const CASES: u64 = 256;
 /// The number of such tests, each with its own seeds.
 const TESTS: u64 = 10;
 /// The search was tuned with lower seeds.
-const FIRST_SEED: u64 = 100_000;
+pub const FIRST_SEED: u64 = 100_000;
 
 /// Whether a run has a violation of a kind that this bug explains.
 pub fn shows(system: &dyn System, scenario: &Scenario, bug: &Bug) -> bool {
