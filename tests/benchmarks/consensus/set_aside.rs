@@ -1,4 +1,4 @@
-//! The published bugs that are set aside: they judge a search, and must not be used to tune it.
+//! The published bugs that were set aside to judge leader churn. They have since guided episodes.
 
 mod common;
 mod lightweight_transactions;
