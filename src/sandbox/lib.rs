@@ -37,9 +37,10 @@ mod real_files;
 
 use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher, RandomState};
+use std::hint::black_box;
 use std::panic::resume_unwind;
 use std::path::PathBuf;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Once};
 use std::time::{Duration, UNIX_EPOCH};
 use std::{io, thread};
 
@@ -152,6 +153,7 @@ impl Sandbox<'_> {
     /// # Panics
     /// With the panic of `run`.
     pub fn enclose(&self, run: impl FnOnce() + Send) -> io::Result<Usage> {
+        keep_freed_memory();
         let Self { seed, fixtures, .. } = *self;
         let watch = &Watch::new();
 
@@ -163,6 +165,13 @@ impl Sandbox<'_> {
             Ok(thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
         })
     }
+}
+
+/// At the end of each run, glibc would return the heap of its thread to the kernel, and the page
+/// faults of the next run cost 3 % of its time. glibc keeps twice the largest block that was freed.
+fn keep_freed_memory() {
+    static DONE: Once = Once::new();
+    DONE.call_once(|| drop(black_box(Vec::<u8>::with_capacity(4 << 20))));
 }
 
 /// The main function of a run's thread.
