@@ -211,8 +211,9 @@ impl<M: StateMachine> Peer<M> {
     }
 
     /// Handles a message of another replica.
-    pub fn step(&mut self, message: Message) {
+    pub fn step(&mut self, mut message: Message) {
         self.tell_term_to_stale_sender(&message);
+        self.renew_informative_rejection(&mut message);
 
         let is_wanted = match message.msg_type {
             MessageType::MsgTimeoutNow => self.may_campaign(),
@@ -226,6 +227,17 @@ impl<M: StateMachine> Peer<M> {
         // raft returns an error for the answers of nodes that are no members any more.
         if is_wanted {
             _ = self.node.step(message);
+        }
+    }
+
+    /// A removed leader may be the only node that knows of the commit of its removal. It says so
+    /// when it rejects a pre-vote, but raft ignores that if its term is older.
+    fn renew_informative_rejection(&self, message: &mut Message) {
+        let raft = &self.node.raft;
+        let is_rejection =
+            message.msg_type == MessageType::MsgRequestPreVoteResponse && message.reject;
+        if is_rejection && message.commit > raft.raft_log.committed {
+            message.term = message.term.max(raft.term);
         }
     }
 

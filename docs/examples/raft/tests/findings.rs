@@ -1,4 +1,4 @@
-//! Four bugs of raft 0.7.0, shown with nothing but the crate and its own `MemStorage`. Each test
+//! Five bugs of raft 0.7.0, shown with nothing but the crate and its own `MemStorage`. Each test
 //! asserts the wrong behaviour. `docs/findings/raft.md` has the reports.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
@@ -232,4 +232,56 @@ fn the_only_voter_leads_one_term_twice_and_its_learner_applies_another_entry() {
         log.all_entries()[log.committed as usize - 1].data.clone()
     };
     assert_eq!([1, 2].map(committed), ["acknowledged", "lost"]);
+}
+
+/// The role of n2 after ten election timeouts on a healthy network. Before them, the leader n1 has
+/// removed itself, and n2 does not know that this is committed. `before` is called on n2 then.
+fn role_after_the_leader_is_removed(before: fn(&mut RawNode<MemStorage>)) -> StateRole {
+    let logger = slog::Logger::root(slog::Discard, slog::o!());
+    let start = |id| {
+        let store = MemStorage::new_with_conf_state(([1, 2], []));
+        RawNode::new(&Config { pre_vote: true, ..Config::new(id) }, store, &logger).unwrap()
+    };
+    let mut group = Group { nodes: [1, 2].map(start).into(), sent: vec![], reads: vec![] };
+    group.on(1, |node| node.campaign().unwrap());
+    group.exchange(0, &[1, 2]);
+
+    // n1 commits its removal at index 2, and has a further entry. Its later messages are lost.
+    let mut removal = ConfChange { node_id: 1, ..ConfChange::default() };
+    removal.change_type = ConfChangeType::RemoveNode;
+    group.on(1, |node| node.propose_conf_change(vec![], removal.clone()).unwrap());
+    group.deliver(&group.last(MsgAppend, 2));
+    group.on(1, |node| node.propose(vec![], b"later".into()).unwrap());
+    group.deliver(&group.last(MsgAppendResponse, 1));
+    group.on(1, |node| {
+        node.apply_conf_change(&removal).unwrap();
+        node.raft.become_follower(1, raft::INVALID_ID);
+    });
+    group.on(2, before);
+
+    let mut has_applied = false;
+    for _ in 0..10 * Config::default().election_tick {
+        let first = group.on(1, |node| _ = node.tick());
+        group.on(2, |node| _ = node.tick());
+        group.exchange(first, &[1, 2]);
+
+        if group.raft(2).raft_log.committed >= 2 && !has_applied {
+            group.on(2, |node| _ = node.apply_conf_change(&removal).unwrap());
+            has_applied = true;
+        }
+    }
+    group.raft(2).state
+}
+
+#[test]
+fn a_removed_leader_with_an_older_term_prevents_all_elections() {
+    assert_eq!(role_after_the_leader_is_removed(|_| ()), StateRole::Leader);
+
+    // n1 has asked n2 to take over, and the request for its vote is lost.
+    let takes_over = |node: &mut RawNode<MemStorage>| {
+        let order =
+            Message { msg_type: MsgTimeoutNow, from: 1, to: 2, term: 1, ..Message::default() };
+        node.step(order).unwrap();
+    };
+    assert_eq!(role_after_the_leader_is_removed(takes_over), StateRole::PreCandidate);
 }
