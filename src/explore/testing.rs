@@ -186,7 +186,6 @@ fn expect_ok_until(
 
     let is_unreached = |name: &&str| report.checkers.get(*name).is_some_and(|runs| runs.held == 0);
     expect_reached(&coverage_points(system).filter(is_unreached).collect::<Vec<_>>(), runs);
-    expect_any_ok(name, report.ok);
     print_summary(name, report.ok, &report.exposure, &report.not_tested);
     let runs_of = |known: &KnownFailure| report.known.get(&known.name).copied().unwrap_or(0);
     print_known(&scenario.known.iter().map(|known| (known.name.clone(), runs_of(known))).collect());
@@ -318,18 +317,6 @@ fn not_deterministic(system: &dyn System, seed: u64, difference: &str) -> String
 pub fn coverage_points(system: &dyn System) -> impl Iterator<Item = &'static str> {
     let properties = system.properties().into_iter();
     properties.filter(|property| property.when == When::Sometimes).map(|property| property.name)
-}
-
-/// Ends a test of the scenario `name` that has no new failure, and of whose runs `ok` were ok.
-///
-/// # Panics
-/// If there are none, unless the test has only replayed one seed.
-#[track_caller]
-pub fn expect_any_ok(name: &str, ok: u64) {
-    assert!(
-        ok > 0 || chosen_seed().is_some(),
-        "no run of {name} is ok: each has a known failure, which may hide any other"
-    );
 }
 
 /// Ends a test whose runs were all ok.

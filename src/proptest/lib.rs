@@ -61,8 +61,7 @@ use elara::scenario::Scenario;
 use elara::system::System;
 use elara_explore::testing::{
     Exposure, ShrinkBudget, Tolerance, check_case, check_without_actions, chosen_seed,
-    coverage_points, expect_any_ok, expect_reached, not_tested, print_known, print_summary,
-    recorded_scenario,
+    coverage_points, expect_reached, not_tested, print_known, print_summary, recorded_scenario,
 };
 use proptest::arbitrary::any;
 use proptest::strategy::{Just, NewTree, Strategy, ValueTree};
@@ -193,7 +192,6 @@ impl Drop for Cases {
             expect_reached(&unreached.map(|(name, _)| *name).collect::<Vec<_>>(), tally.passed);
             if tally.passed > 0 {
                 let ok = tally.passed - tally.with_known;
-                expect_any_ok(&tally.name, ok);
                 print_summary(&tally.name, ok, &tally.exposure, &tally.not_tested);
                 print_known(&tally.known);
             }

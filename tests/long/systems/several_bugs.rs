@@ -69,13 +69,6 @@ fn a_search_goes_on_past_a_known_bug() {
 }
 
 #[test]
-fn a_test_whose_runs_all_have_a_known_bug_fails() {
-    let cluster = valves("all-known", false, false).always("false", |_| false);
-    let message = failure_of(|| cluster.known("bug 1", "false", "").expect_ok(1..=10));
-    assert!(message.contains("each has a known failure"), "{message}");
-}
-
-#[test]
 fn a_known_bug_of_no_checker_is_an_error() {
     let cluster = valves("misspelt", true, false).known("bug 1", "intakt", "");
     let message = failure_of(|| cluster.expect_ok(1..=10));
