@@ -162,8 +162,8 @@ pub fn run_until(
 }
 
 /// Like [`run_until`], but records everything needed to explain a failure, so the nodes print their
-/// output and hit their breakpoints only once (twice if the sandbox must first initialise their lazy
-/// statics). If the trace overflows, the run is repeated without a trace.
+/// output and hit their breakpoints only once (twice if the sandbox must first initialise their
+/// lazy statics). If the trace overflows, the run is repeated without a trace.
 ///
 /// # Errors
 /// As [`run_on`].
