@@ -189,8 +189,21 @@ impl Presentation {
 pub struct OtherHost {
     /// Its name, for faults and reports.
     pub name: &'static str,
-    /// Whether it runs the script of a test. Random faults spare it.
-    pub is_script: bool,
+    /// What it runs, which decides the faults that it gets.
+    pub role: HostRole,
+}
+
+/// The part that an [`OtherHost`] plays in a test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HostRole {
+    /// Random faults hit it as they hit any node.
+    Exposed,
+    /// Random faults hit its links, but not the host itself.
+    Spared,
+    /// It is spared, and holds a value that the nodes call. Not even a listed fault may halt it.
+    Store,
+    /// It runs the script of the test. No random fault is aimed at it or at its links.
+    Script,
 }
 
 /// A `Workload` in the description of a system. No other type implements it.
@@ -303,6 +316,12 @@ impl Description {
     #[must_use]
     pub fn promised(&self) -> &[&'static str] {
         self.promises.as_deref().unwrap_or_default()
+    }
+
+    /// Whether one of its other hosts has this role.
+    #[must_use]
+    pub fn has_host(&self, role: HostRole) -> bool {
+        self.other_hosts.iter().any(|host| host.role == role)
     }
 
     /// Whether any of its nodes take actions.

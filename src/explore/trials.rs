@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::system::HostRole;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::report::{RunReport, RunVerdict, StopCause};
@@ -45,7 +46,7 @@ pub fn event_cost(system: &dyn System) -> u64 {
 /// Whether a test script runs beside the nodes. Its assertions may rely on all that the scenario
 /// states, even on its faults, so candidates must keep that.
 pub(crate) fn has_script(system: &dyn System) -> bool {
-    system.description().other_hosts.iter().any(|host| host.is_script)
+    system.description().has_host(HostRole::Script)
 }
 
 /// The work that a search may do.

@@ -270,7 +270,7 @@ fn overview() -> Overview {
         cluster: Topology {
             roles: Vec::new(),
             spared: Vec::new(),
-            other_hosts: 0,
+            other_hosts: Vec::new(),
             serving: Vec::new(),
             twinned: Vec::new(),
             kinds: Vec::new(),

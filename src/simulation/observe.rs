@@ -423,7 +423,7 @@ fn unseen_nodes(
     seen: &[NodeMemory<'_>],
 ) -> String {
     let mut unseen = Vec::new();
-    for machine in &machines[..cluster.size() - cluster.other_hosts] {
+    for machine in &machines[..cluster.size() - cluster.other_hosts.len()] {
         let why = if cluster.is_byzantine(machine.id) {
             "Byzantine"
         } else if machine.has_valid_memory() {
@@ -461,7 +461,7 @@ impl Simulation {
         let mut count = 0;
         let mut unfinished = Vec::new();
         let mut is_starting = false;
-        let watched = self.options.cluster.size() - self.options.cluster.other_hosts;
+        let watched = self.options.cluster.size() - self.options.cluster.other_hosts.len();
         for machine in &self.machines {
             if !machine.has_valid_memory() || self.options.cluster.is_byzantine(machine.id) {
                 is_starting |= machine.awaits_first_start() && machine.id.index() < watched;

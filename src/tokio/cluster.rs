@@ -20,7 +20,7 @@ use elara::system::{AtMost, Fault, InvariantResult, NodeCount, NodeStates, Opera
 use elara_base::node::host::{Host, NodeHost};
 use elara_base::primitives::file_system::FileSystem;
 use elara_base::system::{
-    Description, HostProfile, NodeKind, OtherHost, Presentation, SystemConfig,
+    Description, HostProfile, HostRole, NodeKind, OtherHost, Presentation, SystemConfig,
 };
 use elara_base::trace::FaultKind;
 use elara_checkers::exit::ExitChecker;
@@ -161,9 +161,9 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         self
     }
 
-    /// Adds a host that runs other code than the service, such as a proxy or an object store.
-    /// Faults hit it as any node, but it gets no operations of clients, and invariants do not see
-    /// it.
+    /// Adds a host that runs other code than the service, such as a proxy. It gets no operations of
+    /// clients, and invariants do not see it. Faults hit it as any node, unless it is
+    /// [`spared`](Self::spared).
     ///
     /// # Panics
     /// If another host has this name.
@@ -172,7 +172,28 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         name: &'static str,
         start: impl AsyncFn(HostContext) -> Result<T> + Send + Sync + 'static,
     ) -> Self {
-        self.with_host(OtherHost { name, is_script: false }, start)
+        self.with_host(OtherHost { name, role: HostRole::Exposed }, start)
+    }
+
+    /// Keeps random faults from stopping, pausing or slowing this [`host`](Self::host), so that it
+    /// may keep its data in memory. They still hit the links to it.
+    ///
+    /// # Panics
+    /// If no `host` of this name is added yet.
+    #[track_caller]
+    pub fn spared(mut self, name: &str) -> Self {
+        let hosts = &mut self.definition.edit().other_hosts;
+        let Some(host) = hosts.iter_mut().find(|host| host.name == name) else {
+            panic!(
+                "there is no host `{name}` to spare; add it first, with `.host(\"{name}\", ..)`"
+            );
+        };
+
+        // Stores and scripts are spared already.
+        if host.role == HostRole::Exposed {
+            host.role = HostRole::Spared;
+        }
+        self
     }
 
     /// Adds a host that runs a script with assertions. The test fails if the script panics, returns
@@ -189,7 +210,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         script: impl AsyncFn(ScriptContext<S>) -> Result + Send + Sync + 'static,
     ) -> Self {
         let main = async move |host| script(ScriptContext::new(host)).await;
-        self.with_host(OtherHost { name, is_script: true }, main)
+        self.with_host(OtherHost { name, role: HostRole::Script }, main)
     }
 
     /// Adds a machine besides the nodes of the service, such as a proxy or a test script, which
@@ -378,7 +399,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     }
 
     fn has_scripts(&self) -> bool {
-        self.description().other_hosts.iter().any(|host| host.is_script)
+        self.description().has_host(HostRole::Script)
     }
 }
 
@@ -436,7 +457,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
             let nodes = config.node_names().len().saturating_sub(self.other_mains.len()) as u32;
             let mut scripts = Vec::new();
             for (id, host) in (nodes..).zip(&self.description().other_hosts) {
-                if host.is_script {
+                if host.role == HostRole::Script {
                     scripts.push(NodeId(id));
                 }
             }

@@ -1,7 +1,7 @@
 //! The faults that a user's cluster can state to survive.
 
 use crate::primitives::fault_kind::FaultKind;
-use crate::system::{Description, HostProfile, NodeKind, SwarmKind};
+use crate::system::{Description, HostProfile, HostRole, NodeKind, SwarmKind};
 
 /// A kind of fault that a cluster may have to survive.
 ///
@@ -112,8 +112,7 @@ impl Description {
         let may_stop = |(kind, size): (&NodeKind, &usize)| {
             !kind.is_spared && kind.may_stop.of(kind.count_max.max(*size)) > 0
         };
-        let has_other_victims = self.other_hosts.iter().any(|host| !host.is_script);
-        if self.kinds.iter().zip(sizes).any(may_stop) || has_other_victims {
+        if self.kinds.iter().zip(sizes).any(may_stop) || self.has_host(HostRole::Exposed) {
             return Ok(());
         }
 

@@ -200,7 +200,7 @@ impl Simulation {
             let cluster = &self.options.cluster;
             core.extend(self.options.workload.fixed_nodes(&served));
             // No other node can take over the work of a proxy, say.
-            core.extend(cluster.nodes().skip(cluster.size() - cluster.other_hosts));
+            core.extend(cluster.nodes().skip(cluster.size() - cluster.other_hosts.len()));
         }
         core.sort_unstable();
         core.dedup();

@@ -54,7 +54,7 @@ impl Simulation {
         let cluster = &self.options.cluster;
         // The target `all` leaves out the spared hosts, such as that of a test script: a script
         // that restarted could repair what the fault has broken.
-        if cluster.other_hosts > 0 {
+        if !cluster.other_hosts.is_empty() {
             fault.spare(cluster);
         }
 

@@ -7,7 +7,7 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
-use elara_base::system::{AtMost, Description, NodeKind, OtherHost};
+use elara_base::system::{AtMost, Description, HostRole, NodeKind, OtherHost};
 
 use crate::world::fault::Target;
 
@@ -87,8 +87,8 @@ pub struct Topology {
     pub roles: Vec<NamedRole>,
     /// The nodes that the nemesis and random targets leave out.
     pub spared: Vec<NodeId>,
-    /// How many of the last nodes are the system's [other hosts](OtherHost).
-    pub other_hosts: usize,
+    /// The roles of the last nodes, which are the system's [other hosts](OtherHost).
+    pub other_hosts: Vec<HostRole>,
     /// The nodes that have a twin. The twins follow the members, in this order.
     pub twinned: Vec<NodeId>,
 }
@@ -207,21 +207,33 @@ impl Topology {
         !self.twinned.is_empty() && self.twinned.contains(&self.identity(node))
     }
 
-    /// Appends the hosts that are not members of the cluster, such as a proxy. Random faults leave
-    /// a host alone if it runs the script of a test.
+    /// Appends the hosts that are not members of the cluster, such as a proxy.
     pub fn add_other_hosts(&mut self, hosts: &[OtherHost]) {
         for host in hosts {
-            if host.is_script {
+            if host.role != HostRole::Exposed {
                 self.spared.push(NodeId(self.size() as u32));
             }
             self.names.push(host.name.to_owned());
+            self.other_hosts.push(host.role);
         }
-        self.other_hosts += hosts.len();
+    }
+
+    /// The role of one of the other hosts; `None` for a member or a twin.
+    #[must_use]
+    pub fn host_role(&self, node: NodeId) -> Option<HostRole> {
+        let position = node.index().checked_sub(self.size() - self.other_hosts.len())?;
+        self.other_hosts.get(position).copied()
+    }
+
+    /// The hosts that are stores, in order.
+    #[must_use]
+    pub fn stores(&self) -> Vec<NodeId> {
+        self.nodes().filter(|node| self.host_role(*node) == Some(HostRole::Store)).collect()
     }
 
     /// The nodes that count for a quorum: all but twins, and auxiliary hosts such as a proxy.
     pub fn members(&self) -> impl ExactSizeIterator<Item = NodeId> + use<> {
-        (0..(self.size() - self.other_hosts - self.twinned.len()) as u32).map(NodeId)
+        (0..(self.size() - self.other_hosts.len() - self.twinned.len()) as u32).map(NodeId)
     }
 
     /// The members of the first kind. Only they vote, and only they can be reconfigured.
@@ -251,6 +263,17 @@ impl Topology {
     #[must_use]
     pub fn exposed(&self) -> Vec<NodeId> {
         self.nodes().filter(|node| !self.spared.contains(node)).collect()
+    }
+
+    /// The nodes whose links random faults may hit, in order: the exposed ones, and the spared
+    /// hosts that they depend on, such as a store.
+    #[must_use]
+    pub fn link_ends(&self) -> Vec<NodeId> {
+        let has_exposed_links = |node: &NodeId| match self.host_role(*node) {
+            Some(role) => role != HostRole::Script,
+            None => !self.spared.contains(node),
+        };
+        self.nodes().filter(has_exposed_links).collect()
     }
 
     /// The node of this name.

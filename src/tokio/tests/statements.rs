@@ -409,6 +409,7 @@ fn rows_of_faults() -> Vec<Row> {
         },
         Row {
             nodes: Some(|| cluster().nodes(gateway().spared()).survives([Fault::Crash])),
+            service: Some(|| idle_service().host("gateway", async |_| Ok(())).spared("gateway")),
             ..row(
                 "spared",
                 Effect::InEachRun(|run| {

@@ -19,7 +19,7 @@ pub fn draw_shape(
     cluster: &Topology,
     stream: &mut Stream,
 ) -> PartitionShape {
-    let mut nodes = cluster.exposed();
+    let mut nodes = cluster.link_ends();
     match shape {
         PartitionShape::RandomSides | PartitionShape::RandomShape if nodes.len() < 2 => {
             PartitionShape::Pairs(Vec::new())

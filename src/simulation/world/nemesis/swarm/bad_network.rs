@@ -63,7 +63,7 @@ impl BadNetwork {
             ..LinkChange::default()
         };
 
-        let nodes = Target::of(&scope.cluster.exposed());
+        let nodes = Target::of(&scope.cluster.link_ends());
         ConcreteFault::Link(LinkFault { from: nodes.clone(), to: nodes, both_ways: false, change })
     }
 }

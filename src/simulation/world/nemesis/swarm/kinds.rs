@@ -101,7 +101,7 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     (SwarmKind::DropMessage, "drop-message", 1, Any, |sampler| {
         let nth = sampler.up_to(16);
         let drop = DropMessage { from: sampler.target(), to: Target::All, kind: None, nth };
-        only_if(sampler.has_nodes(2), instantaneous(ConcreteFault::DropMessage(drop)))
+        only_if(sampler.has_link_ends(2), instantaneous(ConcreteFault::DropMessage(drop)))
     }),
     (SwarmKind::ResetConnections, "reset-connections", 4, Any, |sampler| {
         // Connections within a machine are spared.
@@ -264,12 +264,12 @@ fn partition(
         partition.flapping = flapping.filter(|period| *period < sampler.length);
     }
 
-    only_if(sampler.has_nodes(min_nodes), sampler.lasting(ConcreteFault::Partition(partition)))
+    only_if(sampler.has_link_ends(min_nodes), sampler.lasting(ConcreteFault::Partition(partition)))
 }
 
 /// A partition that cuts a random number of random pairs of nodes. Each pair is equally likely.
 fn pairs(sampler: &mut FaultSampler<'_>) -> Faults {
-    let nodes: Vec<NodeId> = sampler.scope.cluster.exposed();
+    let nodes: Vec<NodeId> = sampler.scope.cluster.link_ends();
     let mut pairs = Vec::new();
     for (index, &one) in nodes.iter().enumerate() {
         pairs.extend(nodes[..index].iter().map(|&other| (other, one)));
@@ -307,7 +307,7 @@ fn link(sampler: &mut FaultSampler<'_>) -> Faults {
 
     let both_ways = sampler.one_in(2);
     let link = LinkFault { from: sampler.target(), to: Target::All, both_ways, change };
-    only_if(sampler.has_nodes(2), sampler.lasting(ConcreteFault::Link(link)))
+    only_if(sampler.has_link_ends(2), sampler.lasting(ConcreteFault::Link(link)))
 }
 
 /// A rolling upgrade. Real servers need a second version for it. For a simulated node that never

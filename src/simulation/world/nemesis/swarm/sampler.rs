@@ -102,6 +102,11 @@ impl<'a> FaultSampler<'a> {
         self.scope.cluster.exposed().len() >= count
     }
 
+    /// Whether the cluster has at least this many nodes whose links random faults may hit.
+    pub fn has_link_ends(&self, count: usize) -> bool {
+        self.scope.cluster.link_ends().len() >= count
+    }
+
     /// The victims, as the target of a fault. No victims means the node on which the fault's
     /// trigger will fire.
     pub fn target(&self) -> Target {
@@ -112,9 +117,9 @@ impl<'a> FaultSampler<'a> {
         }
     }
 
-    /// The nodes that random faults may hit, without the victims of this one.
+    /// The nodes from which a fault of the network may separate the victims.
     pub fn others(&self) -> Vec<NodeId> {
-        let mut nodes = self.scope.cluster.exposed();
+        let mut nodes = self.scope.cluster.link_ends();
         nodes.retain(|node| !self.victims.contains(node));
         nodes
     }
