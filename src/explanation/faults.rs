@@ -90,7 +90,7 @@ fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
 }
 
 /// The reason why a fault had no effect: a node that is down cannot crash or be paused, a machine
-/// without power cannot lose it, and a running node cannot start.
+/// without power cannot lose it, a running node cannot start, and a message may never come.
 #[must_use]
 pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static str> {
     if span.unaffected.is_empty() || span.nodes.iter().any(|node| !span.unaffected.contains(node)) {
@@ -100,6 +100,7 @@ pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static s
     let is_down =
         |node: &NodeId| matches!(overview.health.absence(*node, span.from), Some(Absence::Down(_)));
     Some(match span.fault {
+        ConcreteFault::Message(_) => "no such message was sent",
         ConcreteFault::Restart { .. } => "running already",
         ConcreteFault::Stop { .. } if !span.nodes.iter().all(is_down) => "stopping already",
         _ => "down already",

@@ -128,7 +128,7 @@ impl Exposure {
     ) -> Self {
         let mut faults = BTreeMap::new();
         let begun = overview.faults.iter().filter(|span| span.origin != FaultOrigin::RecoveryPhase);
-        let begun = begun.map(|span| (span.fault.kind(), 1));
+        let begun = begun.map(|span| (span.fault.kind(), u64::from(!span.has_missed())));
         let not_yet_begun = possible.iter().map(|kind| (*kind, 0));
         for (kind, count) in not_yet_begun.chain(begun) {
             let is_harmless =

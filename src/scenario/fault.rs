@@ -21,7 +21,7 @@ use crate::codec::{
 use crate::distribution::DISTRIBUTION;
 use crate::error::{Decoded, Problem};
 use crate::fault::details::{
-    LOSES, clock_keys, cpu_keys, disk_keys, drop_keys, intervention_keys, link_keys, point_keys,
+    LOSES, clock_keys, cpu_keys, disk_keys, intervention_keys, link_keys, message_keys, point_keys,
 };
 pub use crate::fault::table::FAULTS;
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
@@ -70,8 +70,8 @@ pub(super) fn fault_keys(fault: &mut ConcreteFault, keys: &mut Keys<'_>) {
         ConcreteFault::Link(link) => {
             keys.key(name, "which links, and how").nested(|keys| link_keys(link, keys));
         }
-        ConcreteFault::DropMessage(drop) => {
-            keys.key(name, "which message").nested(|keys| drop_keys(drop, keys));
+        ConcreteFault::Message(fault) => {
+            keys.key(name, "which message").nested(|keys| message_keys(fault, keys));
         }
         ConcreteFault::Crash { target, restart } => {
             keys.key(name, "the nodes whose process dies").required(target, TARGET);

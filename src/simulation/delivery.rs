@@ -42,7 +42,7 @@ impl Simulation {
 
         // Looking up the type name costs a fifth of a delivery, so skip it unless it is used.
         let needs_kind = !receiver_exists
-            || self.network.has_pending_drops()
+            || self.network.has_aimed_faults()
             || self.observer.sees_messages()
             || !self.faults.armed.is_empty();
         let kind = if needs_kind { run_node_code(from, || self.host.kind(message)) } else { "" };
@@ -162,15 +162,15 @@ impl Simulation {
             return;
         }
 
-        // A `drop-message` fault may be waiting for this packet, and ends when it has dropped it.
-        let may_be_dropped = self.network.has_pending_drops();
+        // A fault may be aimed at this packet, and ends when it has hit it.
+        let may_be_hit = self.network.has_aimed_faults();
         let sent = self.network.send(self.now, envelope);
         let number = sent.number;
         let epoch = sent.epoch;
         let cause = self.record(cause, sender, Fact::Sent { from, to, number, kind, digest });
         self.describe_content(from, &content);
-        if may_be_dropped {
-            self.end_completed_drops();
+        if may_be_hit {
+            self.end_hits();
         }
 
         let (at, mut frame) = match sent.outcome {

@@ -265,9 +265,7 @@ impl Simulation {
         let index = self.faults.schedule_index(fault_id);
         let stream = &mut self.fault_stream(index, EFFECT_STREAM);
         match fault {
-            ConcreteFault::Partition(_)
-            | ConcreteFault::Link(_)
-            | ConcreteFault::DropMessage(_) => {
+            ConcreteFault::Partition(_) | ConcreteFault::Link(_) | ConcreteFault::Message(_) => {
                 self.begin_network_fault(fault_id, fault);
             }
             ConcreteFault::Crash { restart, .. } => {
@@ -364,9 +362,7 @@ impl Simulation {
         }
 
         match fault {
-            ConcreteFault::Partition(_)
-            | ConcreteFault::Link(_)
-            | ConcreteFault::DropMessage(_) => {
+            ConcreteFault::Partition(_) | ConcreteFault::Link(_) | ConcreteFault::Message(_) => {
                 self.end_network_fault(fault_id);
             }
             ConcreteFault::Machine { effect, .. } => {

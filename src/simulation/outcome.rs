@@ -378,7 +378,8 @@ pub struct FaultSpan {
     /// The targeted nodes.
     pub nodes: Vec<NodeId>,
     /// The targeted nodes on which it had no effect, because they were in its state already: down,
-    /// stopping, without power, or, for a restart, running.
+    /// stopping, without power, or, for a restart, running. An aimed fault lists them until it
+    /// hits.
     pub unaffected: Vec<NodeId>,
     /// When it began.
     pub from: Instant,
@@ -403,10 +404,17 @@ pub enum FaultOrigin {
 impl FaultSpan {
     /// A scheduled fault that has begun, and has not ended yet.
     #[must_use]
-    pub const fn new(index: u32, fault: ConcreteFault, nodes: Vec<NodeId>, from: Instant) -> Self {
+    pub fn new(index: u32, fault: ConcreteFault, nodes: Vec<NodeId>, from: Instant) -> Self {
         let origin =
             if index < FIRST_SCRIPT_FAULT { FaultOrigin::Schedule } else { FaultOrigin::Script };
-        Self { index, origin, fault, nodes, unaffected: Vec::new(), from, to: Instant::MAX }
+        let unaffected = if fault.is_aimed() { nodes.clone() } else { Vec::new() };
+        Self { index, origin, fault, nodes, unaffected, from, to: Instant::MAX }
+    }
+
+    /// Whether it is aimed at one event, such as a message, and has not hit any.
+    #[must_use]
+    pub const fn has_missed(&self) -> bool {
+        self.fault.is_aimed() && self.unaffected.len() == self.nodes.len()
     }
 
     /// The periods in which these faults were active, in the order of their starts, each with its

@@ -12,6 +12,8 @@ pub enum FaultKind {
     Link,
     /// One message is lost.
     DropMessage,
+    /// One message is late.
+    DelayMessage,
     /// A process crashes.
     Crash,
     /// A process is asked to stop.
@@ -68,6 +70,7 @@ impl FaultKind {
             Self::Partition => "partition",
             Self::Link => "link",
             Self::DropMessage => "drop-message",
+            Self::DelayMessage => "delay-message",
             Self::Crash => "crash",
             Self::Stop => "stop",
             Self::Upgrade => "upgrade",

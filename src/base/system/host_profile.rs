@@ -189,6 +189,7 @@ impl HostProfile {
             FaultKind::Partition
             | FaultKind::Link
             | FaultKind::DropMessage
+            | FaultKind::DelayMessage
             | FaultKind::Crash
             | FaultKind::Stop
             | FaultKind::Upgrade

@@ -10,7 +10,7 @@ use elara_base::words::{format_duration, join_list};
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
     ClockFault, ConcreteFault, DiskFault, Intervention, LinkChange, LinkFault, MachineFault,
-    Partition, PartitionMode, PartitionShape, PowerFailure, Target, Upgrade,
+    MessageFault, Partition, PartitionMode, PartitionShape, PowerFailure, Target, Upgrade,
 };
 use elara_simulation::world::nemesis::swarm::ANY_PROCESS;
 
@@ -42,15 +42,19 @@ pub(super) fn describe_fault(
             let back = if *both_ways { " and back" } else { "" };
             format!("the links from {from} to {to}{back} {}{lasts}", link_effect(change))
         }
-        ConcreteFault::DropMessage(drop) => {
-            let kind = drop.kind.as_deref().unwrap_or("message");
-            let from = name(&drop.from);
-            let to = name(&drop.to);
-            match drop.nth {
-                0 | 1 => format!("the next {kind} from {from} to {to} is to be dropped"),
-                nth => format!(
-                    "{kind} number {nth} from now on, from {from} to {to}, is to be dropped"
-                ),
+        ConcreteFault::Message(MessageFault { from, to, kind, nth, delay }) => {
+            let kind = kind.as_deref().unwrap_or("message");
+            let from = name(from);
+            let to = name(to);
+            let harm = match delay {
+                Some(delay) => format!("delayed by {}", format_duration(*delay)),
+                None => "dropped".to_owned(),
+            };
+            match nth {
+                0 | 1 => format!("the next {kind} from {from} to {to} is to be {harm}"),
+                nth => {
+                    format!("{kind} number {nth} from now on, from {from} to {to}, is to be {harm}")
+                }
             }
         }
         ConcreteFault::Crash { .. } if nodes.len() > 1 => format!("{names} crash{lasts}"),

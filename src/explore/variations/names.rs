@@ -13,7 +13,7 @@ use elara_run::systems::System;
 use elara_run::{RunError, has_action, run_on};
 use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::steps::plan::{MessageClass, MessageName, SYNC_WORK, Step};
-use elara_simulation::world::fault::{ConcreteFault, DropMessage, HELLO};
+use elara_simulation::world::fault::{ConcreteFault, HELLO, MessageFault};
 
 /// The seeds in which a name must be missing.
 const SEEDS: u64 = 256;
@@ -124,7 +124,7 @@ fn names_in(scenario: &Scenario) -> Vec<Name> {
     });
     let in_faults = scenario.faults.iter().filter_map(|scheduled| match &scheduled.fault {
         ConcreteFault::Action { action: Some(action), .. } => Some(Name::Action(action)),
-        ConcreteFault::DropMessage(DropMessage { kind: Some(kind), .. }) => {
+        ConcreteFault::Message(MessageFault { kind: Some(kind), .. }) => {
             Some(Name::Message(interned(kind)))
         }
         _ => None,

@@ -82,7 +82,8 @@ pub struct SceneRole {
 
 pub(super) fn faults(run: &RunReport) -> Vec<SceneFault> {
     let overview = &run.overview;
-    let faults = overview.fault_periods().map(|(span, period)| SceneFault {
+    let periods = overview.fault_periods().filter(|(span, _)| !span.has_missed());
+    let faults = periods.map(|(span, period)| SceneFault {
         index: span.index,
         kind: span.fault.kind().name(),
         text: overview.sides.get(&span.index).cloned().unwrap_or_else(|| {

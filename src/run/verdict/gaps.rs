@@ -152,7 +152,7 @@ fn why_no_effect(index: u32, scenario: &Scenario, overview: &Overview) -> &'stat
     let is_role = |target: &Target| matches!(target, Target::LeaderOf(_) | Target::Role(_));
     let targets_role = fault.targets().iter().any(|target| target.contains(&is_role));
     match fault {
-        ConcreteFault::DropMessage(_) => "no such message was sent",
+        ConcreteFault::Message(_) => "no such message was sent",
         ConcreteFault::Partition(_) | ConcreteFault::Link(_) if has_begun => {
             "there is no link between the nodes that it named"
         }

@@ -9,7 +9,7 @@ use elara_base::primitives::names::interned;
 use elara_base::system::Description;
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
-    ClockFault, DiskFault, DropMessage, Intervention, LinkChange, LinkFault, Loss, Target,
+    ClockFault, DiskFault, Intervention, LinkChange, LinkFault, Loss, MessageFault, Target,
 };
 use serde_json::{Value, json};
 
@@ -82,14 +82,24 @@ pub fn link_keys(link: &mut LinkFault, keys: &mut Keys<'_>) {
     });
 }
 
-pub fn drop_keys(drop: &mut DropMessage, keys: &mut Keys<'_>) {
-    keys.object("the dropped message", "Which message is lost.");
-    keys.key("from", "the sender").required(&mut drop.from, TARGET);
-    keys.key("to", "the receiver").required(&mut drop.to, TARGET);
-    keys.key("kind", "the type of the message; any if left out").optional(&mut drop.kind, TEXT);
+/// Lists the keys of `drop-message`, or of `delay-message` if the fault has a delay.
+pub fn message_keys(fault: &mut MessageFault, keys: &mut Keys<'_>) {
+    match fault.delay {
+        Some(_) => keys.object("the delayed message", "Which message is late, and by how much."),
+        None => keys.object("the dropped message", "Which message is lost."),
+    }
+
+    keys.key("from", "the sender").required(&mut fault.from, TARGET);
+    keys.key("to", "the receiver").required(&mut fault.to, TARGET);
+    keys.key("kind", "the type of the message; any if left out").optional(&mut fault.kind, TEXT);
     keys.key("nth", "its number since the start of the fault, from 1; default 1")
-        .defaulted(&mut drop.nth, ORDINAL);
-    keys.check(|json, context| reject_self_link(json, &drop.from, &drop.to, context));
+        .defaulted(&mut fault.nth, ORDINAL);
+    if let Some(delay) = &mut fault.delay {
+        keys.key("by", "how much longer than usual it takes")
+            .synonyms(&["delay", "for"])
+            .required(delay, POSITIVE_DURATION);
+    }
+    keys.check(|json, context| reject_self_link(json, &fault.from, &fault.to, context));
 }
 
 /// Rejects a link whose two ends are the same single node. Targets that are only resolved during

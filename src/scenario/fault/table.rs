@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use elara_simulation::world::fault::{
-    ClockFault, ConcreteFault, DEFAULT_GRACE, DamageKind, DiskFault, DropMessage, FileDamage,
-    Intervention, LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape,
+    ClockFault, ConcreteFault, DEFAULT_GRACE, DamageKind, DiskFault, FileDamage, Intervention,
+    LinkChange, LinkFault, MachineFault, MessageFault, Partition, PartitionMode, PartitionShape,
     PowerFailure, Target, Upgrade,
 };
 
@@ -12,7 +12,7 @@ use crate::fault::FaultSpec;
 
 /// All kinds of faults. The first match wins, so `restart` must come after the faults that have a
 /// `restart` key.
-pub const FAULTS: [FaultSpec; 26] = [
+pub const FAULTS: [FaultSpec; 27] = [
     FaultSpec {
         name: "partition",
         synonyms: &[
@@ -78,14 +78,15 @@ pub const FAULTS: [FaultSpec; 26] = [
             r#""kind": "append", "nth": 3 } }"#
         ),
         has_duration: false,
-        default_fault: || {
-            ConcreteFault::DropMessage(DropMessage {
-                from: Target::All,
-                to: Target::All,
-                kind: None,
-                nth: 1,
-            })
-        },
+        default_fault: || next_message(None),
+    },
+    FaultSpec {
+        name: "delay-message",
+        synonyms: &["late-message", "slow-message"],
+        about: "The n-th message of a type after the start of the fault is late.",
+        example: r#"{ "at": "4s", "delay-message": { "from": "n1", "to": "n2", "by": "2s" } }"#,
+        has_duration: false,
+        default_fault: || next_message(Some(Duration::ZERO)),
     },
     FaultSpec {
         name: "crash",
@@ -319,3 +320,14 @@ pub const FAULTS: [FaultSpec; 26] = [
         default_fault: || ConcreteFault::Heal { target: Target::All },
     },
 ];
+
+/// The fault that hits the next message on any link.
+const fn next_message(delay: Option<Duration>) -> ConcreteFault {
+    ConcreteFault::Message(MessageFault {
+        from: Target::All,
+        to: Target::All,
+        kind: None,
+        nth: 1,
+        delay,
+    })
+}

@@ -6,13 +6,13 @@ use elara_base::trace::Fact;
 
 use crate::faults::{FaultId, FaultState};
 use crate::world::fault::ConcreteFault;
-use crate::world::network::effect::{Impairment, LinkEffect, PendingDrop};
-use crate::world::network::shape::{drop_links, fault_links, partition_links};
+use crate::world::network::effect::{AimedFault, Impairment, LinkEffect};
+use crate::world::network::shape::{counted_links, fault_links, partition_links};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
     /// Applies a partition or a link fault to the network, or tells it which future message to
-    /// drop.
+    /// drop or delay.
     pub(crate) fn begin_network_fault(&mut self, fault_id: FaultId, fault: &ConcreteFault) {
         let endpoints = self.network.endpoints();
         let (links, impairment) = match fault {
@@ -22,13 +22,14 @@ impl Simulation {
             ConcreteFault::Link(link) => {
                 (fault_links(endpoints, link), Impairment::Changed(link.change))
             }
-            ConcreteFault::DropMessage(drop) => {
-                let pending = PendingDrop {
-                    links: drop_links(endpoints, drop),
-                    kind: drop.kind.clone(),
-                    nth: drop.nth,
+            ConcreteFault::Message(fault) => {
+                let aimed = AimedFault {
+                    links: counted_links(endpoints, fault),
+                    kind: fault.kind.clone(),
+                    nth: fault.nth,
+                    delay: fault.delay,
                 };
-                self.network.drop_nth(fault_id, pending);
+                self.network.aim(fault_id, aimed);
                 return;
             }
             other => unreachable!("{} is not a network fault", other.kind()),
@@ -65,11 +66,12 @@ impl Simulation {
         self.record(self.cause, None, Fact::Severed(links));
     }
 
-    /// Ends the `drop-message` faults that have just dropped their message.
+    /// Ends the aimed faults that have just hit their message.
     #[cold]
-    pub(crate) fn end_completed_drops(&mut self) {
-        for fault_id in self.network.take_completed_drops() {
+    pub(crate) fn end_hits(&mut self) {
+        for fault_id in self.network.take_hits() {
             self.faults.mark_effective(fault_id);
+            self.faults.spans[fault_id as usize].unaffected.clear();
             self.end_span(fault_id);
         }
     }

@@ -12,8 +12,8 @@ use elara_base::trace::Stage;
 
 use crate::faults::ScheduleIndex;
 use crate::options::ADMINISTRATORS_MAX;
-use crate::outcome::{FaultOrigin, LeaderSpan};
-use crate::world::fault::{ConcreteFault, ScheduledFault};
+use crate::outcome::{FaultOrigin, FaultSpan, LeaderSpan};
+use crate::world::fault::ScheduledFault;
 use crate::world::nemesis::swarm::{ClusterView, PRESCHEDULED_FAULTS, RoundScheduler};
 use crate::{QueuedEvent, Simulation};
 
@@ -59,16 +59,14 @@ impl Simulation {
         }
         self.note_failed_update(client, event);
 
-        // A `drop-message` fault harms nothing while it waits for its message.
-        let is_harmful = |fault: &ConcreteFault| {
-            fault.is_disturbance() && !matches!(fault, ConcreteFault::DropMessage(_))
-        };
+        // An aimed fault harms nothing while it waits, and ends when it hits.
+        let is_harmful = |span: &FaultSpan| span.fault.is_disturbance() && !span.has_missed();
         let mut scheduled =
             self.faults.spans.iter().rev().filter(|span| span.origin == FaultOrigin::Schedule);
         let is_during_steps =
             self.observer.outcome.played.steps.is_some() && !self.lifecycle.is_in_recovery();
         let overlaps_fault =
-            is_during_steps || scheduled.any(|span| invoked < span.to && is_harmful(&span.fault));
+            is_during_steps || scheduled.any(|span| invoked < span.to && is_harmful(span));
         if overlaps_fault && self.clients.of_workload().contains(&client) {
             self.observer.outcome.operations_in_faults += 1;
         }

@@ -129,7 +129,7 @@ impl Simulation {
             ConcreteFault::Partition(_) | ConcreteFault::Link(_) => {
                 !self.is_sole_link_end(fault, node)
             }
-            ConcreteFault::DropMessage(_) => machine.is_up && !self.is_sole_link_end(fault, node),
+            ConcreteFault::Message(_) => machine.is_up && !self.is_sole_link_end(fault, node),
             ConcreteFault::Machine { .. }
             | ConcreteFault::Wipe { .. }
             | ConcreteFault::Restore { .. }

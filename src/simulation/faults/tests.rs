@@ -27,8 +27,8 @@ use crate::faults::{FaultId, FaultState};
 use crate::options::SimulationOptions;
 use crate::world::cluster::{KindTolerance, Topology};
 use crate::world::fault::{
-    ClockFault, ConcreteFault, DamageKind, DiskFault, DropMessage, FaultEnd, FileDamage,
-    Intervention, LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape,
+    ClockFault, ConcreteFault, DamageKind, DiskFault, FaultEnd, FileDamage, Intervention,
+    LinkChange, LinkFault, MachineFault, MessageFault, Partition, PartitionMode, PartitionShape,
     PowerFailure, ProcessEffect, ScheduledFault, Target, Trigger, Upgrade,
 };
 use crate::world::nemesis::HealScope;
@@ -40,10 +40,11 @@ const NODES: u32 = 5;
 const STEP: Duration = Duration::from_millis(50);
 
 /// All kinds but `administer`, which needs real servers.
-const KINDS: [FaultKind; 24] = [
+const KINDS: [FaultKind; 25] = [
     FaultKind::Partition,
     FaultKind::Link,
     FaultKind::DropMessage,
+    FaultKind::DelayMessage,
     FaultKind::Crash,
     FaultKind::Stop,
     FaultKind::Upgrade,
@@ -163,8 +164,15 @@ fn fault_of(
                 change,
             })
         }
-        FaultKind::DropMessage => {
-            ConcreteFault::DropMessage(DropMessage { from: target, to: other, kind: None, nth: 2 })
+        FaultKind::DropMessage | FaultKind::DelayMessage => {
+            let delay = (kind == FaultKind::DelayMessage).then_some(Duration::from_millis(30));
+            ConcreteFault::Message(MessageFault {
+                from: target,
+                to: other,
+                kind: None,
+                nth: 2,
+                delay,
+            })
         }
         FaultKind::Crash => ConcreteFault::Crash { target, restart },
         FaultKind::Stop => ConcreteFault::Stop { target, restart, grace: 2 * STEP },
@@ -224,7 +232,7 @@ fn target() -> impl Strategy<Value = Target> {
 
 fn any_kind() -> impl Strategy<Value = FaultKind> {
     // The faults that change `Health` most get half of the weight.
-    let usual = &KINDS[..11];
+    let usual = &KINDS[..12];
     prop_oneof![select(usual), select(&KINDS[..])]
 }
 
@@ -317,7 +325,7 @@ impl Simulation {
             ConcreteFault::Partition(_) | ConcreteFault::Link(_) => {
                 Some(self.network.has_fault(fault_id))
             }
-            ConcreteFault::DropMessage(_) => Some(!self.faults.took_effect[&span.index]),
+            ConcreteFault::Message(_) => Some(!self.faults.took_effect[&span.index]),
             // It is active from its start, though its first node may lose power only later.
             ConcreteFault::PowerFailure(failure) if self.now <= span.from + failure.within => {
                 machines.any(|machine| machine.is_held_by(fault_id)).then_some(true)

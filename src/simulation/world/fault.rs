@@ -74,8 +74,8 @@ pub enum ConcreteFault {
     Partition(Partition),
     /// The properties of some links change.
     Link(LinkFault),
-    /// One message is lost: the n-th of a type from now on.
-    DropMessage(DropMessage),
+    /// One message is lost or late: the n-th of a type from now on.
+    Message(MessageFault),
     /// The process crashes; the page cache survives.
     Crash {
         /// The processes that crash.
@@ -164,7 +164,8 @@ impl ConcreteFault {
         match self {
             Self::Partition(_) => FaultKind::Partition,
             Self::Link(_) => FaultKind::Link,
-            Self::DropMessage(_) => FaultKind::DropMessage,
+            Self::Message(MessageFault { delay: None, .. }) => FaultKind::DropMessage,
+            Self::Message(_) => FaultKind::DelayMessage,
             Self::Crash { .. } => FaultKind::Crash,
             Self::PowerFailure(_) => FaultKind::PowerFailure,
             Self::Restart { .. } => FaultKind::Restart,
@@ -195,6 +196,13 @@ impl ConcreteFault {
         !matches!(self.traits().role, FaultRole::Repair | FaultRole::Input)
     }
 
+    /// Whether it waits for one event, such as a message, and harms nothing until it hits that.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn is_aimed(&self) -> bool {
+        matches!(self, Self::Message(_))
+    }
+
     /// The delay until its nodes restart: `None` if this kind of fault has no such setting, and
     /// `Some(None)` if the nodes stay down.
     #[doc(hidden)]
@@ -208,7 +216,7 @@ impl ConcreteFault {
             | Self::PowerFailure(PowerFailure { restart, .. }) => Some(restart),
             Self::Partition(_)
             | Self::Link(_)
-            | Self::DropMessage(_)
+            | Self::Message(_)
             | Self::Upgrade(_)
             | Self::Machine { .. }
             | Self::Administer { .. }
@@ -370,17 +378,19 @@ impl LinkChange {
     }
 }
 
-/// The loss of one message.
+/// The loss or the delay of one message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DropMessage {
+pub struct MessageFault {
     /// The senders.
     pub from: Target,
     /// The receivers.
     pub to: Target,
     /// The type of the message; `None`: any.
     pub kind: Option<String>,
-    /// Which matching message is dropped: 1 is the first one after the fault begins.
+    /// Which matching message is hit: 1 is the first one after the fault begins.
     pub nth: u64,
+    /// The message takes this much longer than usual; `None`: it is lost.
+    pub delay: Option<Duration>,
 }
 
 /// A power failure.

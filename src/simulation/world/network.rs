@@ -18,6 +18,8 @@ pub(crate) mod shape;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
@@ -25,7 +27,7 @@ use elara_base::trace::{Endpoint, LinkSet, LossReason};
 pub use link::{HELD_MAX, RETRANSMISSION};
 
 use crate::world::cluster::Topology;
-use crate::world::network::effect::{Impairment, InFlight, LinkEffect, PendingDrop};
+use crate::world::network::effect::{AimedFault, Impairment, InFlight, LinkEffect};
 use crate::world::network::endpoints::{ClientLocation, Endpoints};
 use crate::world::network::fates::LinkFates;
 use crate::world::network::link::{Link, LinkCondition};
@@ -36,7 +38,7 @@ use crate::world::options::{LinkOptions, NetworkOptions};
 pub(crate) struct Envelope {
     pub from: Endpoint,
     pub to: Endpoint,
-    /// The type of the message, for `drop-message` faults.
+    /// The type of the message, for the faults that are aimed at one.
     pub kind: &'static str,
     /// Its size on the wire, in bytes.
     pub size: usize,
@@ -120,9 +122,9 @@ pub(crate) struct Network {
     faults: Vec<(u32, LinkEffect)>,
     /// The links that these faults cut or stall.
     blocked: LinkSet,
-    pending_drops: Vec<(u32, PendingDrop)>,
-    /// The `drop-message` faults that have dropped their message, until the event loop takes them.
-    completed_drops: Vec<u32>,
+    aimed_faults: Vec<(u32, AimedFault)>,
+    /// The aimed faults that have hit their message, until the event loop takes them.
+    hits: Vec<u32>,
     statistics: NetworkStatistics,
 }
 
@@ -146,8 +148,8 @@ impl Network {
             links: Vec::new(),
             fates: fates::by_link(&options.fates, cluster.size()),
             faults: Vec::new(),
-            pending_drops: Vec::new(),
-            completed_drops: Vec::new(),
+            aimed_faults: Vec::new(),
+            hits: Vec::new(),
             statistics: NetworkStatistics::default(),
         }
     }
@@ -164,12 +166,10 @@ impl Network {
     /// the sender itself does not use the network: it arrives immediately.
     #[inline]
     pub fn send(&mut self, now: Instant, envelope: Envelope) -> SendResult {
-        let must_drop = self.has_pending_drops() && self.count_down_drops(&envelope);
-        let link = self.link(envelope.from, envelope.to);
-        let mut sent = if must_drop {
-            link.send_dropped(now, envelope.size)
+        let mut sent = if self.has_aimed_faults() {
+            self.send_past_aimed_faults(now, &envelope)
         } else {
-            link.send(now, envelope.size)
+            self.link(envelope.from, envelope.to).send(now, envelope.size)
         };
         // Clients use connections, which suppress duplicates.
         if sent.duplicate.is_some() && !self.endpoints.are_nodes(envelope.from, envelope.to) {
@@ -219,9 +219,9 @@ impl Network {
         }
     }
 
-    /// The `drop-message` faults that have dropped their message since the last call.
-    pub fn take_completed_drops(&mut self) -> Vec<u32> {
-        std::mem::take(&mut self.completed_drops)
+    /// The aimed faults that have hit their message since the last call.
+    pub fn take_hits(&mut self) -> Vec<u32> {
+        std::mem::take(&mut self.hits)
     }
 
     /// All links that pass no message now, because of faults or of their own options.
@@ -277,7 +277,7 @@ impl Network {
     /// Ends a fault, if it is active. Returns the links that release their held messages now, by
     /// sender and then by receiver.
     pub fn end_fault(&mut self, id: u32) -> Vec<(Endpoint, Endpoint)> {
-        self.pending_drops.retain(|&(other, _)| other != id);
+        self.aimed_faults.retain(|&(other, _)| other != id);
         let Some(index) = self.faults.iter().position(|&(other, _)| other == id) else {
             return Vec::new();
         };
@@ -320,26 +320,36 @@ impl Network {
         self.link(from, to).lose_in_flight();
     }
 
-    /// Drops one future message. The fault ends at that message, or at
+    /// Drops or delays one future message. The fault ends at that message, or at
     /// [`end_fault`](Self::end_fault).
     ///
     /// # Panics
     /// If its `nth` is 0.
-    pub fn drop_nth(&mut self, id: u32, pending: PendingDrop) {
+    pub fn aim(&mut self, id: u32, pending: AimedFault) {
         assert!(pending.nth > 0, "messages are counted from 1");
-        self.pending_drops.push((id, pending));
+        self.aimed_faults.push((id, pending));
     }
 
-    pub const fn has_pending_drops(&self) -> bool {
-        !self.pending_drops.is_empty()
+    pub const fn has_aimed_faults(&self) -> bool {
+        !self.aimed_faults.is_empty()
     }
 
-    /// Counts the message against all pending drops. Returns whether one of them drops it.
-    fn count_down_drops(&mut self, envelope: &Envelope) -> bool {
-        let before = self.completed_drops.len();
-        let fired = self.pending_drops.extract_if(.., |(_, pending)| pending.count_down(envelope));
-        self.completed_drops.extend(fired.map(|(id, _)| id));
-        self.completed_drops.len() > before
+    /// Counts a message against all aimed faults, and sends it. If several hit it, a drop wins,
+    /// and delays add up.
+    #[cold]
+    fn send_past_aimed_faults(&mut self, now: Instant, envelope: &Envelope) -> SendResult {
+        let mut delay = Some(Duration::ZERO);
+        for (id, fault) in self.aimed_faults.extract_if(.., |(_, fault)| fault.count_down(envelope))
+        {
+            self.hits.push(id);
+            delay = delay.zip(fault.delay).map(|(sum, more)| sum + more);
+        }
+
+        let link = self.link(envelope.from, envelope.to);
+        match delay {
+            Some(delay) => link.send_delayed(now, envelope.size, delay),
+            None => link.send_dropped(now, envelope.size),
+        }
     }
 
     /// Counts a duplicate that the network did not make: a scheduler has delivered a message again.

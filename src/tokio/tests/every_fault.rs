@@ -37,6 +37,9 @@ fn case(kind: &str, is_traced: bool) -> (&'static str, Outcome) {
         "drop-message" => {
             (r#"{"from": "n1", "to": "n2", "kind": "tcp-data"}"#, Symptom("peer.slow"))
         }
+        "delay-message" => {
+            (r#"{"from": "n1", "to": "n2", "kind": "tcp-data", "by": "1s"}"#, Symptom("peer.slow"))
+        }
         "crash" | "stop" => (r#""n1", "restart": "100ms""#, Symptom("peer.back")),
         "upgrade" => (r#""n1""#, Symptom("version.next")),
         "power-failure" => (r#""n1", "restart": "100ms""#, Symptom("unsynced.lost")),

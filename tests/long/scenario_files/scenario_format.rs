@@ -26,8 +26,8 @@ use elara_simulation::client::workload::{ClientGroup, Repair, Routing, WorkloadO
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::{NodeName, Region, Topology};
 use elara_simulation::world::fault::{
-    ClockFault, ConcreteFault, DamageKind, DiskFault, DropMessage, EventFilter, FileDamage,
-    LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
+    ClockFault, ConcreteFault, DamageKind, DiskFault, EventFilter, FileDamage, LinkChange,
+    LinkFault, MachineFault, MessageFault, Partition, PartitionMode, PartitionShape, PowerFailure,
     ScheduledFault, Target, Trigger, Upgrade,
 };
 use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis};
@@ -210,11 +210,15 @@ fn fault() -> BoxedStrategy<(ConcreteFault, bool)> {
     ];
 
     let momentary = prop_oneof![
-        (of(select(vec!["append", "vote"])), 1_u64..99).prop_map(|(kind, nth)| {
-            let from = Target::Any;
-            let to = Target::Node(NodeId(0));
-            ConcreteFault::DropMessage(DropMessage { from, to, kind: kind.map(str::to_owned), nth })
-        }),
+        (of(select(vec!["append", "vote"])), 1_u64..99, of(1_u64..999)).prop_map(
+            |(kind, nth, millis)| {
+                let from = Target::Any;
+                let to = Target::Node(NodeId(0));
+                let kind = kind.map(str::to_owned);
+                let delay = millis.map(Duration::from_millis);
+                ConcreteFault::Message(MessageFault { from, to, kind, nth, delay })
+            }
+        ),
         (target(), of(distribution()))
             .prop_map(|(target, restart)| ConcreteFault::Crash { target, restart }),
         power_failure(),

@@ -4,7 +4,7 @@ use elara_base::primitives::ids::NodeId;
 
 use crate::world::cluster::{NodeName, Topology};
 use crate::world::fault::{
-    ConcreteFault, DropMessage, FileDamage, LinkFault, Partition, PartitionShape, PowerFailure,
+    ConcreteFault, FileDamage, LinkFault, MessageFault, Partition, PartitionShape, PowerFailure,
     ScheduledFault, Trigger, Upgrade,
 };
 
@@ -147,7 +147,7 @@ macro_rules! targets {
                 | PartitionShape::Pairs(_) => Vec::new(),
             },
             ConcreteFault::Link(LinkFault { from, to, .. })
-            | ConcreteFault::DropMessage(DropMessage { from, to, .. }) => vec![from, to],
+            | ConcreteFault::Message(MessageFault { from, to, .. }) => vec![from, to],
             ConcreteFault::PowerFailure(PowerFailure { target, .. })
             | ConcreteFault::Crash { target, .. }
             | ConcreteFault::Restart { target }

@@ -58,7 +58,7 @@ pub enum FaultClass {
     Execute,
     FaultPoint,
     KillProcess,
-    /// Partitions, changed links and dropped messages.
+    /// Partitions, changed links, and dropped or delayed messages.
     Network,
     /// Pauses, freezes and slow processors.
     Pause,
@@ -145,7 +145,7 @@ pub enum LinkHarm {
 pub enum FaultEnd {
     /// It is over as soon as it has begun.
     AtOnce,
-    /// Its nodes restart, its message is dropped, or its command exits.
+    /// Its nodes restart, its message is hit, or its command exits.
     ByItself,
     /// It does not end by itself.
     WhenUndone,
@@ -207,9 +207,7 @@ impl ConcreteFault {
                 let links = if severs { LinkHarm::Severed } else { LinkHarm::Degraded };
                 network(links, FaultEnd::WhenUndone, RepairDelay::WhileActive)
             }
-            Self::DropMessage(_) => {
-                network(LinkHarm::Degraded, FaultEnd::ByItself, RepairDelay::None)
-            }
+            Self::Message(_) => network(LinkHarm::Degraded, FaultEnd::ByItself, RepairDelay::None),
 
             Self::Crash { restart, .. } | Self::Stop { restart, .. } => {
                 outage(Class::Restart, Kept, end_of(*restart))

@@ -1,5 +1,7 @@
 //! The effects of network faults, after their targets were resolved to links.
 
+use std::time::Duration;
+
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::Probability;
 use elara_base::trace::LinkSet;
@@ -63,19 +65,21 @@ impl From<&Partition> for Impairment {
     }
 }
 
-/// A `drop-message` fault that waits for its message.
+/// A fault that waits for its message, to drop or delay it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PendingDrop {
+pub struct AimedFault {
     /// The links whose messages are counted, all together.
     pub links: LinkSet,
     /// The type of the message; `None`: any.
     pub kind: Option<String>,
-    /// Which matching message to drop, from 1. All sent messages count, even those that are lost.
+    /// Which matching message to hit, from 1. All sent messages count, even those that are lost.
     pub nth: u64,
+    /// The additional delay of that message; `None`: it is dropped.
+    pub delay: Option<Duration>,
 }
 
-impl PendingDrop {
-    /// Counts a message if it matches. Returns whether it is the one to drop.
+impl AimedFault {
+    /// Counts a message if it matches. Returns whether it is the one to hit.
     pub(super) fn count_down(&mut self, envelope: &Envelope) -> bool {
         let matches = self.links.contains(envelope.from, envelope.to)
             && self.kind.as_deref().is_none_or(|kind| kind == envelope.kind);

@@ -220,6 +220,19 @@ impl Link {
         SendResult { number, epoch: self.epoch, outcome, duplicate }
     }
 
+    /// Sends a message as if the link were slower by `delay`, for this message only.
+    pub(super) fn send_delayed(
+        &mut self,
+        now: Instant,
+        size: usize,
+        delay: Duration,
+    ) -> SendResult {
+        self.condition.slowdowns.push(Distribution::Constant(delay));
+        let sent = self.send(now, size);
+        self.condition.slowdowns.pop();
+        sent
+    }
+
     /// Sends a message that a `drop-message` fault drops. A connection retransmits it.
     pub(super) fn send_dropped(&mut self, now: Instant, size: usize) -> SendResult {
         if self.ordered {

@@ -9,7 +9,7 @@ use elara_base::primitives::random::Stream;
 use elara_base::trace::{Endpoint, LinkSet};
 
 use crate::world::cluster::Topology;
-use crate::world::fault::{ConcreteFault, DropMessage, LinkFault, PartitionShape, Target};
+use crate::world::fault::{ConcreteFault, LinkFault, MessageFault, PartitionShape, Target};
 use crate::world::network::endpoints::Endpoints;
 
 /// Makes the random choices of a partition: for example, `RandomSides` may become the sides
@@ -142,8 +142,8 @@ impl ConcreteFault {
     }
 }
 
-/// The links whose messages a `drop-message` fault counts.
-pub fn drop_links(endpoints: &Endpoints, fault: &DropMessage) -> LinkSet {
+/// The links whose messages this fault counts.
+pub fn counted_links(endpoints: &Endpoints, fault: &MessageFault) -> LinkSet {
     let mut links = LinkSet::empty(endpoints.len());
     links.insert_all(&endpoints.resolve(&fault.from), &endpoints.resolve(&fault.to));
     links

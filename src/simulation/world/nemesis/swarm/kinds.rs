@@ -14,8 +14,8 @@ use elara_base::system::SwarmKind;
 use elara_base::trace::DamageKind;
 
 use crate::world::fault::{
-    ClockFault, ConcreteFault, DEFAULT_GRACE, DiskFault, DropMessage, FileDamage, Intervention,
-    LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
+    ClockFault, ConcreteFault, DEFAULT_GRACE, DiskFault, FileDamage, Intervention, LinkChange,
+    LinkFault, MachineFault, MessageFault, Partition, PartitionMode, PartitionShape, PowerFailure,
     ScheduledFault, Target, Upgrade,
 };
 use crate::world::nemesis::UNAIMED_ONE_IN;
@@ -100,8 +100,9 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     (SwarmKind::Link, "link", 4, Any, link),
     (SwarmKind::DropMessage, "drop-message", 1, Any, |sampler| {
         let nth = sampler.up_to(16);
-        let drop = DropMessage { from: sampler.target(), to: Target::All, kind: None, nth };
-        only_if(sampler.has_link_ends(2), instantaneous(ConcreteFault::DropMessage(drop)))
+        let drop =
+            MessageFault { from: sampler.target(), to: Target::All, kind: None, nth, delay: None };
+        only_if(sampler.has_link_ends(2), instantaneous(ConcreteFault::Message(drop)))
     }),
     (SwarmKind::ResetConnections, "reset-connections", 4, Any, |sampler| {
         // Connections within a machine are spared.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::world::fault::LinkChange;
-use crate::world::network::effect::PendingDrop;
+use crate::world::network::effect::AimedFault;
 
 #[test]
 fn a_cut_loses_sent_messages_and_those_in_flight() {
@@ -240,15 +240,15 @@ fn pending_drop(
     pairs: &[(Endpoint, Endpoint)],
     kind: Option<&str>,
     nth: u64,
-) -> PendingDrop {
-    PendingDrop { links: links(network, pairs), kind: kind.map(str::to_owned), nth }
+) -> AimedFault {
+    AimedFault { links: links(network, pairs), kind: kind.map(str::to_owned), nth, delay: None }
 }
 
 #[test]
 fn only_the_nth_message_of_a_type_is_lost() {
     let mut network = network(constant(10));
     let fault = pending_drop(&network, &[(A, B), (A, C)], Some("vote"), 3);
-    network.drop_nth(1, fault);
+    network.aim(1, fault);
 
     let mut lost = Vec::new();
     for (index, &to) in [B, C, B, C, B, C].iter().enumerate() {
@@ -269,7 +269,7 @@ fn message_drops_count_separately_and_can_be_ended() {
     let mut network = network(constant(10));
     for (id, nth) in [(1, 1), (2, 2), (3, 4)] {
         let loss = pending_drop(&network, &[(A, B)], None, nth);
-        network.drop_nth(id, loss);
+        network.aim(id, loss);
     }
     network.end_fault(3);
 
@@ -285,13 +285,28 @@ fn a_message_drop_does_not_change_other_outcomes() {
     let mut calm = network(options);
     let mut hit = network(options);
     let loss = pending_drop(&hit, &[(A, B)], None, 5);
-    hit.drop_nth(1, loss);
+    hit.aim(1, loss);
 
     for number in 0..100 {
         let expected = send(&mut calm, at(0), A, B);
         let sent = send(&mut hit, at(0), A, B);
         assert!(expected == sent || number == 4);
     }
+}
+
+#[test]
+fn only_the_nth_message_is_late_and_a_drop_wins_over_a_delay() {
+    let mut network = network(constant(10));
+    let delay = Some(Duration::from_millis(100));
+    for (id, nth, delay) in [(1, 2, delay), (2, 2, delay), (3, 4, delay), (4, 4, None)] {
+        let fault = AimedFault { delay, ..pending_drop(&network, &[(A, B)], None, nth) };
+        network.aim(id, fault);
+    }
+
+    let arrivals = [(); 3].map(|()| arrival(send(&mut network, at(0), A, B)));
+    assert_eq!(arrivals, [at(10), at(210), at(10)]);
+    assert_eq!(send(&mut network, at(0), A, B).outcome, SendOutcome::Lost(LossReason::Aimed));
+    assert_eq!(network.take_hits(), [1, 2, 3, 4]);
 }
 
 #[test]
