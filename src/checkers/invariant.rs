@@ -127,8 +127,8 @@ impl<'a, N: 'static> NodeStates<'a, N> {
         changed.filter_map(|(_, node)| node.downcast_ref())
     }
 
-    /// The nodes of another type, in a cluster with several kinds of nodes. If no kind has that
-    /// type, the test ends with an error.
+    /// The nodes of another type, in a cluster with several kinds of nodes; or the stores of this
+    /// type, beside an async service. If none has that type, the test ends with an error.
     #[must_use]
     pub fn of<Other: 'static>(&self) -> NodeStates<'a, Other> {
         let Self { nodes, handled_by, types, .. } = *self;

@@ -9,6 +9,7 @@ pub(crate) mod details;
 mod table;
 
 use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
@@ -130,6 +131,24 @@ pub(super) fn fault_keys(fault: &mut ConcreteFault, keys: &mut Keys<'_>) {
         ConcreteFault::Heal { target } => {
             keys.key(name, "the nodes to heal; `all` heals everything").required(target, TARGET);
         }
+    }
+    keys.check(|json, context| check_spares_stores(json, fault, context.cluster()));
+}
+
+/// Rejects a fault that would stop or pause a store. Its value is only in memory.
+fn check_spares_stores(json: &Json, fault: &ConcreteFault, cluster: &Topology) -> Decoded<()> {
+    let is_named = |store: &NodeId| {
+        let is_store = |target: &Target| *target == Target::Node(*store);
+        fault.targets().iter().any(|target| target.contains(&is_store))
+    };
+
+    match cluster.stores().into_iter().find(is_named) {
+        Some(store) if fault.traits().halts_nodes() => {
+            let name = cluster.name(store);
+            let hint = format!(r#"for an outage, write "partition": {{ "isolate": "{name}" }}"#);
+            Err(Problem::at(json, format!("{name} is a store, which never stops")).hint(hint))
+        }
+        _ => Ok(()),
     }
 }
 

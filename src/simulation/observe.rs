@@ -13,6 +13,7 @@ use elara_base::node::tap::Tapped;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
+use elara_base::system::HostRole;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::notice::NoticeReader;
 use elara_base::trace::{Endpoint, Event, Fact, Interest, Moment, Stage, Trace};
@@ -414,6 +415,12 @@ impl Outcome {
     }
 }
 
+/// Whether invariants see this machine: they see all but the other hosts that are no stores.
+fn is_watched(cluster: &Topology, machine: NodeId) -> bool {
+    machine.index() < cluster.size()
+        && cluster.host_role(machine).is_none_or(|role| role == HostRole::Store)
+}
+
 /// The end of a violation's message: the nodes that the invariant has not `seen`, and why. Empty if
 /// it has seen all.
 #[cold]
@@ -461,10 +468,10 @@ impl Simulation {
         let mut count = 0;
         let mut unfinished = Vec::new();
         let mut is_starting = false;
-        let watched = self.options.cluster.size() - self.options.cluster.other_hosts.len();
+        let cluster = &self.options.cluster;
         for machine in &self.machines {
-            if !machine.has_valid_memory() || self.options.cluster.is_byzantine(machine.id) {
-                is_starting |= machine.awaits_first_start() && machine.id.index() < watched;
+            if !machine.has_valid_memory() || cluster.is_byzantine(machine.id) {
+                is_starting |= machine.awaits_first_start() && is_watched(cluster, machine.id);
                 continue;
             }
             if let Some(memory) = self.host.memory(machine.id) {
@@ -474,6 +481,11 @@ impl Simulation {
             if machine.unfinished_input.is_some() {
                 unfinished.push(machine.id);
             }
+        }
+
+        // Stores come last. With only them, a statement about the nodes would have no subject.
+        if cluster.host_role(slots[0].0).is_some() {
+            count = 0;
         }
 
         let nodes = &slots[..count];

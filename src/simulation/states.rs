@@ -171,7 +171,9 @@ impl Simulation {
     /// violation.
     fn keep_notes(&mut self, node: NodeId) {
         let notes = self.effects.list.iter().filter_map(|(_, effect)| match effect {
-            Effect::Note(_, note) if note.kind != NoteKind::State => Some(note.text.clone()),
+            Effect::Note(_, note) if !matches!(note.kind, NoteKind::State | NoteKind::Call(..)) => {
+                Some(note.text.clone())
+            }
             _ => None,
         });
         self.states.last_handlers.entry(node).or_default().notes = notes.collect();

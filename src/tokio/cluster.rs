@@ -4,7 +4,7 @@
 //! runtimes in this process. Most builder methods call `definition.edit()`, which panics if the
 //! cluster is traced already.
 
-use std::any::TypeId;
+use std::any::{TypeId, type_name};
 use std::fmt;
 use std::marker::PhantomData;
 use std::path::PathBuf;
@@ -34,6 +34,7 @@ use tracing_core::{Dispatch, Level, LevelFilter, dispatcher};
 use crate::host::{Main, execute_with, main_of};
 use crate::log::NodeLog;
 use crate::node::{AsyncNode, HostCode};
+use crate::remote::StoreType;
 use crate::returns::MainReturns;
 use crate::view::View;
 use crate::{
@@ -86,10 +87,12 @@ pub fn service<S: 'static>(
             main: main_of(start),
             execute: None,
             view: None,
+            store: None,
             skips_destructors: false,
         },
         fixtures: Vec::new(),
         other_mains: Vec::new(),
+        stores: Vec::new(),
         log_level: LevelFilter::INFO,
         tracer: None,
         log: OnceLock::new(),
@@ -110,6 +113,7 @@ pub struct Cluster<S = (), V = S> {
     pub(crate) closures: Vec<Closure>,
     /// The code of each of the description's other hosts.
     other_mains: Vec<Main>,
+    pub(crate) stores: Vec<StoreType>,
     pub(crate) log_level: LevelFilter,
     pub(crate) tracer: Option<Tracer>,
     log: OnceLock<Dispatch>,
@@ -196,6 +200,25 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         self
     }
 
+    /// Adds a store: a Rust value on a host of its own, such as an object store or a queue in
+    /// memory. `new` builds it once in each run. Other hosts call it across the simulated network,
+    /// with the handle from [`HostContext::remote`]. Invariants read it with `nodes.of::<T>()`.
+    ///
+    /// No fault stops a store or takes its data, but faults hit its links and single calls.
+    ///
+    /// # Panics
+    /// If another host has this name.
+    pub fn store<T: 'static>(
+        mut self,
+        name: &'static str,
+        new: impl Fn() -> T + Send + Sync + 'static,
+    ) -> Self {
+        let store = StoreType { name, id: TypeId::of::<T>(), type_name: type_name::<T>() };
+        self.definition.add_node_type((store.id, store.type_name));
+        self.stores.push(store);
+        self.with_host(OtherHost { name, role: HostRole::Store }, async move |_| Ok(new()))
+    }
+
     /// Adds a host that runs a script with assertions. The test fails if the script panics, returns
     /// an error, or has not finished when the run ends. Its argument injects faults.
     ///
@@ -254,6 +277,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
             fixtures: self.fixtures,
             closures: self.closures,
             other_mains: self.other_mains,
+            stores: self.stores,
             log_level: self.log_level,
             tracer: self.tracer,
             log: self.log,
@@ -387,11 +411,29 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     }
 
     /// The code of the extra hosts, such as proxies and test scripts, in the order of their ids.
-    /// They execute no client operations, and show invariants no state.
+    /// They execute no client operations.
     pub(crate) fn other_code(&self) -> Vec<HostCode> {
-        let skips_destructors = self.service.skips_destructors;
-        let mains = self.other_mains.iter().map(Arc::clone);
-        mains.map(|main| HostCode { main, execute: None, view: None, skips_destructors }).collect()
+        let code_of = |(host, main): (&OtherHost, &Main)| HostCode {
+            main: Arc::clone(main),
+            execute: None,
+            view: None,
+            store: self.stores.iter().find(|store| store.name == host.name).copied(),
+            skips_destructors: self.service.skips_destructors,
+        };
+        self.description().other_hosts.iter().zip(&self.other_mains).map(code_of).collect()
+    }
+
+    /// Rejects a store that invariants would take for a node, because they select by type.
+    fn check_store_types(&self) -> std::result::Result<(), RunError> {
+        match self.stores.iter().find(|store| store.id == TypeId::of::<V>()) {
+            Some(StoreType { name, type_name, .. }) if !self.state_format().is_empty() => {
+                Err(RunError::new(format!(
+                    "the store `{name}` and the state of the nodes both have the type \
+                     `{type_name}`, so invariants cannot tell them apart; wrap one in a struct"
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn closure_types(&self) -> Vec<TypeId> {
@@ -430,6 +472,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         if planned.fault_kinds.contains(&FaultKind::Reconfigure) && self.service.execute.is_none() {
             return Err(RunError::new(NO_CLIENT));
         }
+        self.check_store_types()?;
         if let Some(tracer) = &self.tracer {
             return tracer.kernel.around_run(planned, run);
         }
@@ -517,5 +560,6 @@ pub(crate) fn context_and_code(
 ) -> (HostContext, HostCode) {
     let nodes = (config.node_names().len() - others.len()) as u32;
     let code = if id.0 < nodes { service } else { &others[(id.0 - nodes) as usize] };
-    (HostContext { id, nodes, config: Arc::clone(config) }, code.clone())
+    let stores = others.iter().filter_map(|other| other.store).collect();
+    (HostContext { id, nodes, config: Arc::clone(config), stores }, code.clone())
 }

@@ -19,6 +19,7 @@ use elara_tcp::address::address_of;
 use tokio::sync::SetOnce;
 
 use crate::process::Process;
+use crate::remote::StoreType;
 
 /// The result of a service or a script. `?` converts any error to it.
 pub type Result<T = ()> = std::result::Result<T, Box<dyn Error>>;
@@ -75,6 +76,7 @@ pub struct HostContext {
     /// The number of nodes that run the service. The other hosts come after them.
     pub(crate) nodes: u32,
     pub(crate) config: Arc<SystemConfig>,
+    pub(crate) stores: Arc<[StoreType]>,
 }
 
 impl HostContext {

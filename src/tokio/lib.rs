@@ -47,6 +47,8 @@ mod production;
 pub use crate::production::{fs, net, signal, task};
 
 #[cfg(feature = "simulation")]
+mod call;
+#[cfg(feature = "simulation")]
 mod cluster;
 #[cfg(feature = "simulation")]
 mod confinement;
@@ -59,6 +61,8 @@ mod jobs;
 #[cfg(feature = "simulation")]
 mod log;
 #[cfg(feature = "simulation")]
+mod message;
+#[cfg(feature = "simulation")]
 pub mod net;
 #[cfg(feature = "simulation")]
 mod network;
@@ -70,6 +74,8 @@ mod panics;
 mod preemption;
 #[cfg(feature = "simulation")]
 mod process;
+#[cfg(feature = "simulation")]
+mod remote;
 #[cfg(feature = "simulation")]
 mod runtime;
 #[cfg(feature = "simulation")]
@@ -93,6 +99,7 @@ mod traced;
 pub use {
     crate::cluster::{Cluster, service},
     crate::host::{ClientContext, HostContext, IntoReply, Result},
+    crate::remote::Remote,
     crate::script::{ActiveFault, Hosts, ScriptContext},
     elara::history::{Operation, Value},
     elara::node::{NodeId, Reply},

@@ -58,8 +58,8 @@ impl Network {
         self.counter = random;
     }
 
-    /// A fresh number, to identify a connection or to choose an ephemeral port.
-    const fn next_number(&mut self) -> u64 {
+    /// A fresh number, to identify a connection or a call, or to choose an ephemeral port.
+    pub const fn next_number(&mut self) -> u64 {
         self.counter = self.counter.wrapping_add(1);
         self.counter
     }

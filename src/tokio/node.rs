@@ -7,8 +7,8 @@
 //!   request or fsync -> all tasks wait     -> packets    -> on the disk    -> timer
 //! ```
 //!
-//! Packets leave before the disk is touched. So a service that answers before its write is complete
-//! can crash between the two, as it can on a real machine.
+//! Packets, and calls to stores, leave before the disk is touched. So a service that answers before
+//! its write is complete can crash between the two, as it can on a real machine.
 //!
 //! The node also plays the part of the kernel. While the process is paused, a turn runs no task,
 //! but TCP still accepts connections and acknowledges data.
@@ -25,20 +25,22 @@ use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::hosted::panic_text;
 use elara_base::node::intervention::{Intervention, InterventionOrder, InterventionResult};
 use elara_base::node::kernel::{KernelHooks, Orphan};
+use elara_base::node::mistake::Mistake;
 use elara_base::node::{Node, Reply, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::LocalTime;
 use elara_sandbox::EscapeSite;
 use elara_tcp::address::IpHost;
 use elara_tcp::orphan::OrphanedConnection;
-use elara_tcp::packet::Packet;
 use tokio::task::spawn_local;
 
 use crate::confinement::{complaint, confined};
 use crate::host::{Execute, HostContext, Main, StateSlot};
 use crate::jobs::JobQueue;
+use crate::message::HostMessage;
 use crate::network::Network;
 use crate::process::Process;
+use crate::remote::StoreType;
 use crate::runtime::NodeRuntime;
 use crate::view::View;
 use crate::{log, panics, script};
@@ -52,6 +54,8 @@ pub(crate) struct HostCode {
     pub main: Main,
     pub execute: Option<Execute>,
     pub view: Option<View>,
+    /// Set if the host is a store, whose value `main` returns.
+    pub store: Option<StoreType>,
     pub skips_destructors: bool,
 }
 
@@ -146,7 +150,7 @@ impl AsyncNode {
         input(&self.process);
 
         let mut network = self.process.network();
-        network.take_output().for_each(|(to, packet)| ctx.send(to, packet));
+        network.take_output().for_each(|(to, packet)| ctx.send(to, packet.into()));
         if let Some(next) = network.next_timeout() {
             wake_at(next, ctx);
         }
@@ -177,6 +181,9 @@ impl AsyncNode {
 
         // The time of tokio's next timer or a panic, and the first *escape*: see `run_code`.
         let outcome = log::capture(ctx.machine(), || run_code(process, run_tasks));
+        if let Some(mistake) = process.mistake.get() {
+            Mistake::raise(mistake.clone());
+        }
         let mut next = match outcome {
             // An escape also fails its call, so a panic or an error may only be its consequence.
             (_, Some(site)) => {
@@ -191,12 +198,15 @@ impl AsyncNode {
         };
 
         let mut network = process.network();
-        network.take_output().for_each(|(to, packet)| ctx.send(to, packet));
+        network.take_output().for_each(|(to, packet)| ctx.send(to, packet.into()));
         if let Some(timeout) = network.next_timeout() {
             next = next.min(timeout);
         }
         drop(network);
 
+        for (call, stage) in process.take_calls() {
+            call.emit(stage, ctx);
+        }
         if let Some(due) = self.jobs.run(ctx.machine()) {
             next = next.min(due);
         }
@@ -210,7 +220,7 @@ fn wake_at(time: LocalTime, ctx: &mut Context<'_, AsyncNode>) {
 }
 
 impl Node for AsyncNode {
-    type Message = Packet;
+    type Message = HostMessage;
     type Timer = Wake;
 
     /// Spawns the host's main function, and runs the tasks until all of them wait.
@@ -222,8 +232,18 @@ impl Node for AsyncNode {
         self.take_turn(ctx, |_| drop(spawn_local(main)));
     }
 
-    fn on_message(&mut self, _: NodeId, packet: Packet, ctx: &mut Context<'_, Self>) {
-        self.take_turn(ctx, |process| process.network().receive(packet));
+    fn on_message(&mut self, _: NodeId, message: HostMessage, ctx: &mut Context<'_, Self>) {
+        match message {
+            HostMessage::Packet(packet) => {
+                self.take_turn(ctx, |process| process.network().receive(packet));
+            }
+            HostMessage::Request(call) => {
+                assert!(!self.is_paused(), "no fault halts a store");
+                let state = Rc::clone(&self.state);
+                self.take_turn(ctx, |_| call.on_request(state));
+            }
+            HostMessage::Reply(call) => self.take_turn(ctx, |_| call.on_reply()),
+        }
     }
 
     /// A timer of tokio or of TCP may be due. A turn without any input fires it.
@@ -299,7 +319,7 @@ impl KernelHooks<Self> for AsyncNode {
     }
 
     /// When the process has ended, its machine takes over its connections and closes them.
-    fn take_orphans(&mut self, _: NodeId) -> Vec<Box<dyn Orphan<Packet>>> {
+    fn take_orphans(&mut self, _: NodeId) -> Vec<Box<dyn Orphan<HostMessage>>> {
         self.process.network().close_all().into_iter().map(OrphanedConnection::boxed).collect()
     }
 
@@ -318,9 +338,9 @@ impl KernelHooks<Self> for AsyncNode {
             return self.view.as_deref();
         }
 
-        // Invariants see only the nodes of the service.
+        // Invariants see only the nodes of the service, and the stores.
         let host = &self.process.host;
-        if host.index() >= host.nodes {
+        if host.index() >= host.nodes && self.code.store.is_none() {
             return None;
         }
         self.state.get().map(|state| &**state)

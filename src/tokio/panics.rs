@@ -32,13 +32,18 @@ const SIGNALS: &str = "use `elara_tokio::signal::ctrl_c` and `elara_tokio::net`,
 thread_local! {
     /// The message of the first panic in this turn.
     static FIRST_PANIC: Cell<Option<String>> = const { Cell::new(None) };
-/// The message and the location of the latest panic, even of a process that has ended.
+    /// The message and the location of the latest panic, even of a process that has ended.
     static LATEST_PANIC: Cell<String> = const { Cell::new(String::new()) };
 }
 
 /// The message of the first panic since the last call.
 pub(crate) fn take() -> Option<String> {
     FIRST_PANIC.take()
+}
+
+/// Appends a remark in parentheses to the message of the panic that is unwinding.
+pub(crate) fn add_remark(remark: &str) {
+    FIRST_PANIC.set(take().map(|message| format!("{message} ({remark})")));
 }
 
 /// Advice for the user, if this panic message is tokio's complaint about something that the

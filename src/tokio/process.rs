@@ -1,24 +1,27 @@
 //! The resources of a running node, which its sockets and files share.
 //!
-//! Tasks never touch the simulated world themselves. They leave packets and jobs here, and the node
-//! takes them after each turn. So the destructors that run at a crash reach neither the network nor
-//! the disk.
+//! Tasks never touch the simulated world themselves. They leave packets, calls and jobs here, and
+//! the node takes them after each turn. So the destructors that run at a crash reach neither the
+//! network nor the disk.
 
 use std::cell::RefCell;
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 use std::task::{Context, Poll};
 
 use elara_base::node::context::{Disk, Machine};
 use elara_base::node::disk::{DiskError, DiskTicket};
 use elara_base::node::incident::{Incident, IncidentKind};
+use elara_base::node::mistake::Mistake;
+use elara_base::node::note::CallStage;
 use elara_base::primitives::names::interned;
 use elara_base::words::log_lines::masked;
 use tokio::sync::oneshot;
 
 use crate::HostContext;
+use crate::call::Call;
 use crate::jobs::{Fsyncs, Job, JobQueue, Sequence};
 use crate::network::Network;
 
@@ -50,10 +53,14 @@ pub(crate) use either;
 pub(crate) struct Process {
     pub host: HostContext,
     network: Mutex<Network>,
+    /// What has happened to calls in this turn, in order.
+    calls: Mutex<Vec<(Arc<Call>, CallStage)>>,
     jobs: mpsc::Sender<Job>,
     sequences: AtomicU64,
     has_disk_error: AtomicBool,
     has_exited: AtomicBool,
+    /// The first mistake in the test that its code has met.
+    pub mistake: OnceLock<String>,
 }
 
 /// The error of a job.
@@ -75,10 +82,12 @@ impl Process {
         let process = Self {
             host,
             network: network.into(),
+            calls: Mutex::default(),
             jobs,
             sequences: 0.into(),
             has_disk_error: false.into(),
             has_exited: false.into(),
+            mistake: OnceLock::new(),
         };
         (Arc::new(process), queue)
     }
@@ -100,6 +109,22 @@ impl Process {
 
     pub fn network(&self) -> MutexGuard<'_, Network> {
         self.network.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Queues a stage of a call, whose note and message leave at the end of the turn.
+    pub fn report_call(&self, call: &Arc<Call>, stage: CallStage) {
+        self.calls.lock().unwrap_or_else(PoisonError::into_inner).push((Arc::clone(call), stage));
+    }
+
+    pub fn take_calls(&self) -> Vec<(Arc<Call>, CallStage)> {
+        std::mem::take(&mut self.calls.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Ends the test with an error, because of a mistake in it. tokio catches the unwinding of a
+    /// task, so the node raises the mistake again after the turn.
+    pub fn reject(mistake: String) -> ! {
+        let Some(process) = Self::current() else { panic!("{mistake}") };
+        Mistake::raise(process.mistake.get_or_init(|| mistake).clone())
     }
 
     /// Queues work for the simulated disk, and returns a future of its result. Such jobs run in any

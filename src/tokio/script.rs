@@ -14,6 +14,7 @@ use elara_tcp::address::address_of;
 
 use crate::host::StateSlot;
 use crate::process::Process;
+use crate::remote::StoreType;
 use crate::{HostContext, NodeId};
 
 thread_local! {
@@ -35,7 +36,7 @@ pub(crate) fn show_state(host: NodeId, state: Option<&StateSlot>) {
 /// If the first one begins within the scenario's `duration`, the recovery phase waits for the
 /// script, for at most `recovery`. The test fails if the script needs faults after that.
 ///
-/// The methods panic if they get no host, or one that does not exist.
+/// The methods panic if they get no host or one that does not exist, or would halt a store.
 ///
 /// ```
 /// # use elara_tokio::net::{TcpListener, TcpStream};
@@ -170,6 +171,12 @@ impl<S: 'static> ScriptContext<S> {
     fn hosts_to_stop(&self, hosts: impl Hosts) -> Vec<NodeId> {
         let ids = self.ids(hosts);
         assert!(!ids.contains(&self.host.id), "a script cannot stop its own host");
+
+        let names = self.host.config.node_names();
+        let is_hit = |store: &&StoreType| ids.iter().any(|id| names[id.index()] == store.name);
+        if let Some(StoreType { name, .. }) = self.host.stores.iter().find(is_hit) {
+            panic!("{name} is a store, which never stops; for an outage, call `isolate`");
+        }
         ids
     }
 

@@ -33,8 +33,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     ///
     /// # Panics
     /// If the nodes could not run the test as it is defined: if its functions capture variables, if
-    /// it has invariants without a [`view`](Self::view), settings or fault points, or if
-    /// the test has traced another service under the same name.
+    /// it has invariants without a [`view`](Self::view), stores, settings or fault points, or
+    /// if the test has traced another service under the same name.
     #[track_caller]
     #[allow(clippy::disallowed_methods, reason = "a process learns here that it is a node")]
     pub fn traced(mut self) -> Self {
@@ -82,7 +82,9 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         let mut defined = DEFINED.lock().unwrap_or_else(PoisonError::into_inner);
         let description = self.description();
 
-        Some(if self.closures.iter().any(|closure| closure.captures) {
+        Some(if !self.stores.is_empty() {
+            "other processes cannot call a store; serve it over TCP, on a `host` that is `spared`"
+        } else if self.closures.iter().any(|closure| closure.captures) {
             "its functions capture variables, such as an argument of proptest or of a loop, which \
             would have other values in the nodes' processes; use constants"
         } else if self.service.view.is_none() && !self.state_format().is_empty() {

@@ -56,6 +56,36 @@ pub enum NoteKind {
     Log,
     /// The note shows a part of the node's state, for pictures.
     State,
+    /// A stage of a call to a store. The text is the call's label, or for
+    /// [`Executed`](CallStage::Executed) its result, and has no references.
+    Call(CallId, CallStage),
+}
+
+/// Identifies a call to a store, also across restarts of its caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct CallId {
+    /// The host that makes the call.
+    pub caller: NodeId,
+    /// A number that no other call of this host has.
+    pub number: u64,
+}
+
+/// Something that happens to a call to a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum CallStage {
+    /// The caller sends the request, in the next event.
+    Sent {
+        /// The digest of the name of the object that the call is about.
+        object: u64,
+        /// Whether its label suggests that it changes nothing.
+        is_read: bool,
+    },
+    /// The store has run it, and sends the reply in the next event.
+    Executed,
+    /// The caller's timeout has passed without a reply.
+    TimedOut,
+    /// The caller has dropped its future before the reply.
+    Dropped,
 }
 
 impl Note {

@@ -5,7 +5,7 @@ use crate::history::{HistoryEvent, Phase};
 use crate::node::Reply;
 use crate::node::disk::{DiskAction, DiskError};
 use crate::node::incident::{Incident, IncidentKind};
-use crate::node::note::NoteKind;
+use crate::node::note::{CallStage, Note, NoteKind};
 use crate::trace::{
     CommandEnd, DamageKind, DamagedFile, Endpoint, Event, Fact, InterventionResult, LinkSet,
     LossReason, Milestone, Stop,
@@ -164,15 +164,24 @@ impl Words<'_> {
                 self.operation_clause(history)
             }
             Fact::Incident(incident) => incident_clause(incident),
-            Fact::Note(note) if note.kind == NoteKind::Log => format!("writes: {}", note.text),
-            Fact::Note(note) if note.contradicted_by.is_empty() => self.resolve(&note.text),
-            Fact::Note(note) => {
-                let text = self.resolve(&note.text);
-                let fact = self.resolve(&note.contradicted_by);
-                format!("{text}, though {fact}")
-            }
+            Fact::Note(note) => self.note_clause(note),
         };
         Sentence { subject: String::new(), clause, detail }
+    }
+
+    /// A note, as a clause to follow the name of its node.
+    fn note_clause(&self, Note { text, contradicted_by, kind, .. }: &Note) -> String {
+        match kind {
+            NoteKind::Log => format!("writes: {text}"),
+            NoteKind::Call(_, CallStage::Sent { .. }) => format!("calls `{text}`"),
+            NoteKind::Call(id, CallStage::Executed) => {
+                format!("answers a call of {}: {text}", self.node(id.caller))
+            }
+            NoteKind::Call(_, CallStage::TimedOut) => format!("gets a timeout for `{text}`"),
+            NoteKind::Call(_, CallStage::Dropped) => format!("stops waiting for `{text}`"),
+            _ if contradicted_by.is_empty() => self.resolve(text),
+            _ => format!("{}, though {}", self.resolve(text), self.resolve(contradicted_by)),
+        }
     }
 
     /// Names some links, such as "between n1 and (n2, n3)", or counts them if they have no short

@@ -39,9 +39,10 @@ pub(super) struct LoggedComplaint<'a> {
 }
 
 /// The note in an event: a remark that a node has written into the trace, or a line of its log.
-/// `None` for other events, and for a note that is empty or holds a state.
+/// `None` for other events, and for a note that is empty, holds a state or is about a call.
 pub(super) fn note_of(event: &Event) -> Option<&Note> {
     match &event.fact {
+        Fact::Note(note) if matches!(note.kind, NoteKind::Call(..)) => None,
         Fact::Note(note) if note.state.is_none() && !note.text.is_empty() => Some(note),
         _ => None,
     }

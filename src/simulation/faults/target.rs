@@ -10,6 +10,7 @@ use elara_base::claim::Role;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::sorted::{SortedSet, sort_by_key};
+use elara_base::system::HostRole;
 use elara_base::system::deployment::ServerKind;
 
 use crate::Simulation;
@@ -72,6 +73,10 @@ impl Simulation {
         }
         nodes.sort_unstable();
         nodes.dedup();
+        // The reader of scenarios rejects the name of a store here, but a role may stand for one.
+        if fault.traits().halts_nodes() {
+            nodes.retain(|node| cluster.host_role(*node) != Some(HostRole::Store));
+        }
 
         match &mut fault {
             ConcreteFault::Partition(partition) => {

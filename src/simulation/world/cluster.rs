@@ -220,6 +220,7 @@ impl Topology {
 
     /// The role of one of the other hosts; `None` for a member or a twin.
     #[must_use]
+    #[inline]
     pub fn host_role(&self, node: NodeId) -> Option<HostRole> {
         let position = node.index().checked_sub(self.size() - self.other_hosts.len())?;
         self.other_hosts.get(position).copied()

@@ -317,6 +317,10 @@ fn rows_of_nodes() -> Vec<Row> {
             ..row("script", Effect::Reaches(&["visited"]))
         },
         Row {
+            service: Some(|| idle_service().store("s3", || cover("stored"))),
+            ..row("store", Effect::Reaches(&["stored"]))
+        },
+        Row {
             nodes: Some(|| cluster().ordered_links()),
             ..row("ordered_links", Effect::Reaches(&["connected"]))
         },
