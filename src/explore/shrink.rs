@@ -37,6 +37,7 @@
 //! `MacIver` and Donaldson 2020, *Test-Case Reduction via Test-Case Generation*, for repeating all
 //! passes until nothing changes.
 
+mod aim;
 mod error;
 pub mod explained;
 pub mod explicit;

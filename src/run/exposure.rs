@@ -511,6 +511,8 @@ fn singular_and_plural(kind: &str) -> [String; 2] {
 
     let known = [
         (FaultKind::Crash, ["crash", "crashes"]),
+        (FaultKind::DelayMessage, ["delayed message", "delayed messages"]),
+        (FaultKind::DropMessage, ["dropped message", "dropped messages"]),
         (FaultKind::Partition, ["partition", "partitions"]),
         (FaultKind::Pause, ["pause", "pauses"]),
         (FaultKind::PowerFailure, ["power failure", "power failures"]),

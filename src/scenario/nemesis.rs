@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
+use elara_base::system::survived::Fault;
 use elara_simulation::client::workload::Repair;
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Topology;
@@ -152,8 +153,13 @@ fn read_entry(json: &Json, context: &Context<'_>) -> Decoded<SwarmEntry> {
 /// Rejects an entry of `{ "swarm": [...] }` that names a kind of fault which the system cannot
 /// have. Otherwise no seed would inject that fault, and the user would believe it tested.
 fn check_named_kind(json: &Json, name: &str, context: &Context<'_>) -> Decoded<()> {
-    let Some(spec) = FAULTS.iter().find(|spec| spec.name == name) else { return Ok(()) };
     let system = context.system();
+    if matches!(name, "lost-call" | "slow-call") && !system.is_exposed_to(Fault::Call) {
+        let problem = format!("`{name}` needs a store, but {} has none", system.name);
+        return Err(Problem::at(json, problem).hint("for messages, use `link` or `slow-link`"));
+    }
+
+    let Some(spec) = FAULTS.iter().find(|spec| spec.name == name) else { return Ok(()) };
     match (spec.default_fault)() {
         ConcreteFault::Machine { effect: MachineFault::Kernel(intervention), .. } => {
             check_host(json, intervention, context)

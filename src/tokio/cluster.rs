@@ -41,13 +41,14 @@ use crate::{
     ClientContext, HostContext, IntoReply, NodeId, Operation, Result, ScriptContext, confinement,
 };
 
-const DEFAULT_FAULTS: [Fault; 6] = [
+const DEFAULT_FAULTS: [Fault; 7] = [
     Fault::Crash,
     Fault::PowerFailure,
     Fault::Pause,
     Fault::Partition,
     Fault::Link,
     Fault::SlowDisk,
+    Fault::Call,
 ];
 
 const READS_CLOCK: &str =

@@ -7,7 +7,8 @@ use crate::system::{Description, HostProfile, HostRole, NodeKind, SwarmKind};
 ///
 /// Rust nodes get [`Partition`](Self::Partition), [`Link`](Self::Link) and [`Pause`](Self::Pause)
 /// by default, which is the asynchronous model. Async services also get [`Crash`](Self::Crash),
-/// [`PowerFailure`](Self::PowerFailure) and [`SlowDisk`](Self::SlowDisk).
+/// [`PowerFailure`](Self::PowerFailure) and [`SlowDisk`](Self::SlowDisk), and with a store
+/// [`Call`](Self::Call).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fault {
@@ -40,10 +41,12 @@ pub enum Fault {
     DiskRollback,
     /// An administrator changes the members, with the client operation `reconfigure`.
     Reconfigure,
+    /// A single call to a store is slow, or loses its request or its reply.
+    Call,
 }
 
 /// Each [`Fault`] that a swarm injects, with its kind in a schedule and its plural noun.
-pub const INJECTED: [(Fault, FaultKind, &str); 13] = [
+pub const INJECTED: [(Fault, FaultKind, &str); 14] = [
     (Fault::Partition, FaultKind::Partition, "partitions"),
     (Fault::Link, FaultKind::Link, "bad links"),
     (Fault::Pause, FaultKind::Pause, "pauses"),
@@ -57,6 +60,7 @@ pub const INJECTED: [(Fault, FaultKind, &str); 13] = [
     (Fault::DiskLoss, FaultKind::Wipe, "lost disks"),
     (Fault::DiskRollback, FaultKind::Restore, "rollbacks of disks"),
     (Fault::Reconfigure, FaultKind::Reconfigure, "changes of the members"),
+    (Fault::Call, FaultKind::DropMessage, "faults of single calls"),
 ];
 
 /// The kinds of random faults that a fault stands for on this host.
@@ -83,6 +87,7 @@ pub fn swarm_kinds(fault: Fault, host: HostProfile) -> Vec<SwarmKind> {
         Fault::DiskLoss => vec![Kind::Wipe],
         Fault::DiskRollback => vec![Kind::Restore],
         Fault::Reconfigure => vec![Kind::Reconfigure],
+        Fault::Call => vec![Kind::LostCall, Kind::SlowCall],
     }
 }
 
@@ -96,6 +101,15 @@ impl Description {
         swarm_kinds(fault, self.host).iter().all(|kind| self.survives.contains(kind))
     }
 
+    /// Whether the system has what this fault acts on, such as a store.
+    #[must_use]
+    pub fn is_exposed_to(&self, fault: Fault) -> bool {
+        match fault {
+            Fault::Call => self.has_host(HostRole::Store),
+            _ => true,
+        }
+    }
+
     /// Checks that the statements of a user's cluster about its faults fit together. `sizes` has
     /// the number of nodes of each kind in a scenario, which may be more than the builder's.
     ///
@@ -107,6 +121,12 @@ impl Description {
             let fix = "leave `Fault::Partition` out of `assumes_no`, or `Fault::LastingCut` out of \
                 `survives`";
             return Err((problem.to_owned(), fix.to_owned()));
+        }
+
+        // For async services it is a default, which may stay without a store.
+        if self.survives_fault(Fault::Call) && !self.host.has_tasks {
+            let problem = "it survives Fault::Call, but only async services call stores";
+            return Err((problem.to_owned(), "for messages, use `Fault::Link`".to_owned()));
         }
 
         let may_stop = |(kind, size): (&NodeKind, &usize)| {

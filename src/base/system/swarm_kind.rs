@@ -17,6 +17,8 @@ pub enum SwarmKind {
     SlowLink,
     Link,
     DropMessage,
+    LostCall,
+    SlowCall,
     ResetConnections,
     Crash,
     PowerFailureOfOne,

@@ -153,6 +153,19 @@ impl<'a> TraceIndex<'a> {
         events.filter(|(_, class)| class.intersects(classes)).map(|(event, _)| event).collect()
     }
 
+    /// The event that an aimed fault has hit: the sending of a message, or the kernel's result.
+    /// `fault` is its index in the schedule. The answer means nothing for a fault that has missed.
+    #[must_use]
+    pub fn hit_by(&self, fault: u32) -> Option<&'a Event> {
+        let is_end = |event: &Event| matches!(event.fact, Fact::FaultEnded { .. });
+        let ended = self.events.iter().position(
+            |event| matches!(event.fact, Fact::FaultEnded { index, .. } if index == fault),
+        )?;
+
+        // The fault ends directly after its hit, as may others with the same one.
+        self.events[..ended].iter().rfind(|event| !is_end(event))
+    }
+
     /// Whether the node of an event has restarted before it.
     #[must_use]
     pub fn follows_restart(&self, event: &Event) -> bool {

@@ -34,8 +34,8 @@ const FATES_OF_PROGRAMS_MAX: usize = 2 * MESSAGES_MAX;
 /// The edits that keep only the faults that took effect, fix their random draws, and turn the
 /// operations into a script.
 pub(super) fn faults_and_operations(shrinker: &Shrinker<'_>) -> Vec<ScenarioEdit> {
-    let spans = &shrinker.report().overview.faults;
-    let effective: Vec<usize> = spans.iter().map(|span| span.index as usize).collect();
+    let spans = shrinker.report().overview.faults.iter().filter(|span| !span.has_missed());
+    let effective: Vec<usize> = spans.map(|span| span.index as usize).collect();
     let script = script(shrinker);
 
     vec![

@@ -3,7 +3,7 @@
 use elara_run::report::RunReport;
 
 use crate::shrink::{
-    Shrinker, explicit, forms, lists, nodes, operations, roles, simplify, slow, steps, times,
+    Shrinker, aim, explicit, forms, lists, nodes, operations, roles, simplify, slow, steps, times,
 };
 use crate::trials::has_script;
 
@@ -110,6 +110,7 @@ fn run_timed(shrinker: &mut Shrinker<'_>) {
 fn run_passes(shrinker: &mut Shrinker<'_>) {
     while times::drop_end(shrinker) {}
     shrinker.apply_all(explicit::faults_and_operations(shrinker));
+    aim::narrow_faults(shrinker);
 
     // Long runs are slow, so large cuts come before the passes that try single items. A cut can
     // hide a failure that depends on chance, so each is tried with several seeds.

@@ -279,16 +279,25 @@ fn edit_fault(index: usize, change: impl Fn(&mut ScheduledFault) + Sync + 'stati
 
 /// Edits that shorten a fault, the shortest first. Once one is kept, the others change nothing.
 fn duration_edits(index: usize, scheduled: &ScheduledFault) -> Vec<ScenarioEdit> {
-    let Some(lasts) = scheduled.lasts else { return Vec::new() };
+    let Some(lasts) = *length_of(&mut scheduled.clone()) else { return Vec::new() };
     let edits = [1, 2, 4, 6].map(|eighths| {
         let part = whole_millis(lasts * eighths / 8);
         edit_fault(index, move |scheduled| {
-            if !part.is_zero() && scheduled.lasts == Some(lasts) {
-                scheduled.lasts = Some(part);
+            let length = length_of(scheduled);
+            if !part.is_zero() && *length == Some(lasts) {
+                *length = Some(part);
             }
         })
     });
     edits.into()
+}
+
+/// How long a fault lasts, or by how much it delays its message.
+const fn length_of(scheduled: &mut ScheduledFault) -> &mut Option<Duration> {
+    match &mut scheduled.fault {
+        ConcreteFault::Message(fault) => &mut fault.delay,
+        _ => &mut scheduled.lasts,
+    }
 }
 
 /// Edits that remove a fault's properties one by one, or make them constant.

@@ -13,7 +13,7 @@ use elara_simulation::world::nemesis::{HealScope, Nemesis, SwarmEntry};
 use crate::experiment::{allowed_faults, settings, size};
 
 /// The faults that most clusters should survive.
-const COMMON: [Fault; 7] = [
+const COMMON: [Fault; 8] = [
     Fault::Partition,
     Fault::Link,
     Fault::Pause,
@@ -21,6 +21,7 @@ const COMMON: [Fault; 7] = [
     Fault::PowerFailure,
     Fault::ClockSkew,
     Fault::DiskError,
+    Fault::Call,
 ];
 
 /// A sentence for each part of a user's cluster that no run of this scenario tests. Each has the
@@ -57,7 +58,7 @@ fn left_out_by_swarm(scenario: &Scenario, entries: &[SwarmEntry]) -> Vec<String>
         let mut left_out = Vec::new();
         for (fault, _, noun) in INJECTED {
             let is_drawn = swarm_kinds(fault, system.host).iter().any(|kind| allowed.has(*kind));
-            if system.survives_fault(fault) && !is_drawn {
+            if system.survives_fault(fault) && system.is_exposed_to(fault) && !is_drawn {
                 left_out.push(noun.to_owned());
             }
         }
@@ -98,7 +99,7 @@ fn not_survived(scenario: &Scenario) -> Vec<String> {
     let mut nouns = Vec::new();
     let mut variants = Vec::new();
     for (fault, _, noun) in INJECTED {
-        if COMMON.contains(&fault) && !system.survives_fault(fault) {
+        if COMMON.contains(&fault) && system.is_exposed_to(fault) && !system.survives_fault(fault) {
             nouns.push(noun.to_owned());
             variants.push(format!("Fault::{fault:?}"));
         }
@@ -139,7 +140,7 @@ fn drawn_only_by_swarms(scenario: &Scenario) -> Option<String> {
     let mut parts = Vec::new();
     for (fault, kind, noun) in INJECTED {
         let is_stated = faults.iter().any(|stated| is_instance(stated, fault, kind));
-        if system.survives_fault(fault) && !is_stated {
+        if system.survives_fault(fault) && system.is_exposed_to(fault) && !is_stated {
             parts.push(noun.to_owned());
         }
     }
@@ -167,6 +168,9 @@ fn drawn_only_by_swarms(scenario: &Scenario) -> Option<String> {
 
 /// Whether a fault of a scenario is one of a builder, whose `kind` is that in [`INJECTED`].
 fn is_instance(stated: &ConcreteFault, fault: Fault, kind: FaultKind) -> bool {
+    if fault == Fault::Call {
+        return matches!(stated, ConcreteFault::Message(_));
+    }
     let ConcreteFault::Machine { effect: MachineFault::Disk(disk), .. } = stated else {
         return stated.kind() == kind;
     };

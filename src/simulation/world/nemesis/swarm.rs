@@ -105,6 +105,13 @@ const USUAL_CALM_MAX: Duration = millis(1_000);
 /// The possible numbers of actions in a timed run.
 const ACTION_COUNTS: [u64; 3] = [8, 32, 96];
 
+/// The possible numbers of faults of each kind that hits a single call. Most seeds have some.
+const SCATTERED_COUNTS: [u64; 4] = [0, 2, 8, 24];
+/// The shortest delay of a slow call. It is doubled up to `CALL_DELAY_DOUBLINGS` times, and then
+/// up to once more, so that some calls outlast their timeouts.
+const CALL_DELAY_MIN: Duration = millis(8);
+const CALL_DELAY_DOUBLINGS: u64 = 8;
+
 /// One seed in this many has a link or a disk that is slow throughout the fault window.
 const PERMANENT_SLOWDOWN_ONE_IN: u64 = 6;
 /// The largest factor by which a disk is slower throughout the fault window.
@@ -391,8 +398,8 @@ impl Swarm {
     }
 
     /// The faults that are scheduled before the run: the kinds that require it, and the *actions*,
-    /// which are inputs that nodes define. Some seeds add one link or disk that is always slow, or
-    /// a cut that begins just before the recovery phase.
+    /// which are inputs that nodes define. Some seeds add one link or disk that is always slow, a
+    /// cut that begins just before the recovery phase, or faults of single calls.
     #[must_use]
     pub fn fixed_faults(&self) -> Vec<ScheduledFault> {
         let scope = &self.scope;
@@ -456,9 +463,32 @@ impl Swarm {
             }
         }
 
+        faults.extend(self.scattered_faults());
+
         for (id, fault) in (STREAM_IDS_PER_GENERATOR..).zip(&mut faults) {
             fault.stream_id = Some(id);
             fault.can_be_held_back = true;
+        }
+        faults
+    }
+
+    /// The faults of single calls, at random times. Each hits whichever node calls next, so the
+    /// busiest node gets the most.
+    fn scattered_faults(&self) -> Vec<ScheduledFault> {
+        let scope = &self.scope;
+        let stream = &mut stream_of(self.seed, "the scattered faults");
+
+        let mut faults = Vec::new();
+        for choice in self.choices.iter().filter(|choice| choice.is_scattered()) {
+            for _ in 0..stream.one_of(&SCATTERED_COUNTS) {
+                let at = scope.window.from + stream.duration(Duration::ZERO, scope.span());
+                let shortest = CALL_DELAY_MIN * (1 << stream.below(CALL_DELAY_DOUBLINGS + 1));
+                let delay = stream.duration(shortest, 2 * shortest);
+
+                let mut sampler = FaultSampler::new(scope, stream.word(), &self.pool, delay);
+                let drawn = choice.draw(&mut sampler).into_iter();
+                faults.extend(drawn.map(|fault| ScheduledFault { at, ..fault }));
+            }
         }
         faults
     }

@@ -252,6 +252,12 @@ impl FaultChoice {
         )
     }
 
+    /// Whether a fault of this kind hits a single call. One such fault seldom matters, so a run
+    /// gets many of them besides its rounds.
+    pub const fn is_scattered(&self) -> bool {
+        matches!(self.kind, SwarmKind::LostCall | SwarmKind::SlowCall)
+    }
+
     pub const fn is_command(&self) -> bool {
         matches!(self.kind, SwarmKind::Administer(_) | SwarmKind::Execute(_))
     }

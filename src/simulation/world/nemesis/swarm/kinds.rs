@@ -37,6 +37,9 @@ const LONG_CLOCK_STEP_NANOS: i64 = 4_000_000_000;
 /// One partition in this many comes and goes, if it lasts long enough for that.
 const FLAPPING_ONE_IN: u64 = 4;
 
+/// An aimed fault hits one of this many next events, so that it reaches each call of a sequence.
+const AIMED_NTH_MAX: u64 = 8;
+
 /// The number of victims that a kind of fault takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VictimCount {
@@ -104,6 +107,8 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
             MessageFault { from: sampler.target(), to: Target::All, kind: None, nth, delay: None };
         only_if(sampler.has_link_ends(2), instantaneous(ConcreteFault::Message(drop)))
     }),
+    (SwarmKind::LostCall, "lost-call", 4, Any, |sampler| call(sampler, None)),
+    (SwarmKind::SlowCall, "slow-call", 4, Any, |sampler| call(sampler, Some(sampler.length))),
     (SwarmKind::ResetConnections, "reset-connections", 4, Any, |sampler| {
         // Connections within a machine are spared.
         let has_peer = sampler.scope.cluster.size() > 1 || sampler.host().has_client_programs;
@@ -309,6 +314,20 @@ fn link(sampler: &mut FaultSampler<'_>) -> Faults {
     let both_ways = sampler.one_in(2);
     let link = LinkFault { from: sampler.target(), to: Target::All, both_ways, change };
     only_if(sampler.has_link_ends(2), sampler.lasting(ConcreteFault::Link(link)))
+}
+
+/// Drops or delays the request or the reply of one of the victims' next calls to a store.
+fn call(sampler: &mut FaultSampler<'_>, delay: Option<Duration>) -> Faults {
+    let stores = sampler.scope.cluster.stores();
+    let Some(&store) = sampler.stream.pick(&stores) else { return Vec::new() };
+
+    let mut ends = [sampler.target(), Target::Node(store)];
+    let mut stream = sampler.varying_stream();
+    stream.shuffle(&mut ends);
+    let [from, to] = ends;
+
+    let nth = 1 + stream.below(AIMED_NTH_MAX);
+    instantaneous(ConcreteFault::Message(MessageFault { from, to, kind: None, nth, delay }))
 }
 
 /// A rolling upgrade. Real servers need a second version for it. For a simulated node that never
