@@ -101,6 +101,7 @@ pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static s
         |node: &NodeId| matches!(overview.health.absence(*node, span.from), Some(Absence::Down(_)));
     Some(match span.fault {
         ConcreteFault::Message(_) => "no such message was sent",
+        _ if span.has_missed() => "no handler waited often enough",
         ConcreteFault::Restart { .. } => "running already",
         ConcreteFault::Stop { .. } if !span.nodes.iter().all(is_down) => "stopping already",
         _ => "down already",

@@ -243,6 +243,9 @@ fn intervention_fields(result: InterventionResult) -> Vec<(&'static str, Value)>
         }
         InterventionResult::Released(process) => ("released", ("process", json!(process))),
         InterventionResult::Reset(count) => ("reset", ("connections", json!(count))),
+        InterventionResult::Cancelled { request, .. } => {
+            ("cancelled", ("request", json!(request.to_string())))
+        }
         InterventionResult::NoProcess => return vec![("result", json!("no-process"))],
         InterventionResult::Executed(end) => return command_fields(end),
     };

@@ -510,6 +510,7 @@ fn singular_and_plural(kind: &str) -> [String; 2] {
     }
 
     let known = [
+        (FaultKind::Cancel, ["cancelled handler", "cancelled handlers"]),
         (FaultKind::Crash, ["crash", "crashes"]),
         (FaultKind::DelayMessage, ["delayed message", "delayed messages"]),
         (FaultKind::DropMessage, ["dropped message", "dropped messages"]),

@@ -49,6 +49,8 @@ pub use crate::production::{fs, net, signal, task};
 #[cfg(feature = "simulation")]
 mod call;
 #[cfg(feature = "simulation")]
+mod cancellation;
+#[cfg(feature = "simulation")]
 mod cluster;
 #[cfg(feature = "simulation")]
 mod confinement;

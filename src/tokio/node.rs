@@ -34,6 +34,7 @@ use elara_tcp::address::IpHost;
 use elara_tcp::orphan::OrphanedConnection;
 use tokio::task::spawn_local;
 
+use crate::cancellation::Cancellations;
 use crate::confinement::{complaint, confined};
 use crate::host::{Execute, HostContext, Main, StateSlot};
 use crate::jobs::JobQueue;
@@ -73,6 +74,7 @@ pub(crate) struct AsyncNode {
     last_error: Rc<Cell<Option<&'static str>>>,
     /// Its attempt to use the real machine, if that has ended it.
     escape: Option<EscapeSite>,
+    cancellations: Cancellations,
     /// The faults that pause the process now.
     pauses: Vec<u32>,
     /// The requests that have arrived during a pause.
@@ -98,6 +100,7 @@ impl AsyncNode {
             state: StateSlot::default(),
             last_error: Rc::default(),
             escape: None,
+            cancellations: Cancellations::default(),
             pauses: Vec::new(),
             waiting_requests: Vec::new(),
             must_stop: false,
@@ -125,14 +128,16 @@ impl AsyncNode {
         let execute = self.code.execute.clone();
         let state = Rc::clone(&self.state);
         let last_error = Rc::clone(&self.last_error);
+        let cancellations = self.cancellations.clone();
 
         self.take_turn(ctx, |process| {
-            for Request { operation, token, .. } in requests {
+            for Request { id, operation, token, .. } in requests {
                 let execute = execute.as_ref().expect("other hosts refuse requests at once");
                 let reply = execute(process.host.clone(), Rc::clone(&state), operation);
                 let last_error = Rc::clone(&last_error);
+                let cancellations = cancellations.clone();
                 spawn_local(async move {
-                    let reply = reply.await;
+                    let reply = cancellations.watch(id, reply).await;
                     last_error.set(match reply {
                         Reply::Unknown(error) | Reply::Refused(error) => Some(error),
                         _ => None,
@@ -286,8 +291,9 @@ impl Node for AsyncNode {
 }
 
 impl KernelHooks<Self> for AsyncNode {
-    /// Begins or ends the fault with the number `fault`, which resets TCP connections or pauses the
-    /// process. Pauses may overlap, so the process resumes when the last one ends.
+    /// Begins or ends the fault with the number `fault`, which resets TCP connections, cancels a
+    /// handler or pauses the process. Pauses may overlap, so the process resumes when the last one
+    /// ends.
     fn on_intervention(
         &mut self,
         fault: u32,
@@ -305,11 +311,15 @@ impl KernelHooks<Self> for AsyncNode {
                 ctx.machine().report_intervention(fault, InterventionResult::Reset(count));
                 self.take_turn(ctx, |_| ());
             }
+            InterventionOrder::Begin(Intervention::Cancel(nth), _) => {
+                self.cancellations.arm(fault, nth);
+            }
             InterventionOrder::Begin(other, _) => {
                 unreachable!("a valid scenario of a service has no `{}`", other.kind())
             }
             InterventionOrder::PauseAll => self.pauses.push(fault),
             InterventionOrder::End => {
+                self.cancellations.disarm(fault);
                 self.pauses.retain(|&other| other != fault);
                 if !self.is_paused() {
                     self.resume(ctx);

@@ -234,5 +234,12 @@ impl Mutants {
 }
 
 /// The faults that nodes in Rust cannot have.
-pub const FAULTS_OF_SERVERS: [&str; 6] =
-    ["administer", "execute", "kill-process", "pause-process", "pause-thread", "reset-connections"];
+pub const FAULTS_OF_SERVERS: [&str; 7] = [
+    "administer",
+    "cancel",
+    "execute",
+    "kill-process",
+    "pause-process",
+    "pause-thread",
+    "reset-connections",
+];

@@ -4,6 +4,7 @@
 //! answers with an [`InterventionResult`], at once or when a command has ended.
 
 use crate::primitives::fault_kind::FaultKind;
+use crate::primitives::ids::RequestId;
 
 /// A fault within a machine that has processes or sockets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +19,10 @@ pub enum Intervention {
     ResetConnections,
     /// Runs a command beside the server. It is killed at the end of the fault.
     Execute(&'static str),
+    /// Drops the handler of a client's next operation, at its n-th chance from 1. Each `await`
+    /// that waits has two: when the handler suspends, and when it is about to resume. If the
+    /// handler ends before, the count goes on in the next one.
+    Cancel(u64),
 }
 
 impl Intervention {
@@ -30,6 +35,7 @@ impl Intervention {
             Self::PauseThread(_) => FaultKind::PauseThread,
             Self::ResetConnections => FaultKind::ResetConnections,
             Self::Execute(_) => FaultKind::Execute,
+            Self::Cancel(_) => FaultKind::Cancel,
         }
     }
 
@@ -80,6 +86,13 @@ pub enum InterventionResult {
     Reset(u64),
     /// The command has ended.
     Executed(CommandEnd),
+    /// The handler of a request was dropped.
+    Cancelled {
+        /// The request.
+        request: RequestId,
+        /// The chance of that handler, as [`Intervention::Cancel`] counts them.
+        nth: u64,
+    },
 }
 
 impl InterventionResult {

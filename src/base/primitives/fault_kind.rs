@@ -40,6 +40,8 @@ pub enum FaultKind {
     PauseThread,
     /// The TCP connections of a node are reset.
     ResetConnections,
+    /// The handler of a client's operation is dropped at an `await`.
+    Cancel,
     /// A command runs on a server's machine.
     Execute,
     /// Handlers take more processor time.
@@ -84,6 +86,7 @@ impl FaultKind {
             Self::PauseProcess => "pause-process",
             Self::PauseThread => "pause-thread",
             Self::ResetConnections => "reset-connections",
+            Self::Cancel => "cancel",
             Self::Execute => "execute",
             Self::SlowCpu => "slow-cpu",
             Self::FaultPoint => "fault-point",

@@ -1,7 +1,7 @@
 //! The faults that a user's cluster can state to survive.
 
 use crate::primitives::fault_kind::FaultKind;
-use crate::system::{Description, HostProfile, HostRole, NodeKind, SwarmKind};
+use crate::system::{DefaultClients, Description, HostProfile, HostRole, NodeKind, SwarmKind};
 
 /// A kind of fault that a cluster may have to survive.
 ///
@@ -43,10 +43,13 @@ pub enum Fault {
     Reconfigure,
     /// A single call to a store is slow, or loses its request or its reply.
     Call,
+    /// The handler of a client's operation is dropped at an `await`, as hyper and tonic drop it
+    /// when their client has gone. Only async services that are not traced can get this.
+    Cancellation,
 }
 
 /// Each [`Fault`] that a swarm injects, with its kind in a schedule and its plural noun.
-pub const INJECTED: [(Fault, FaultKind, &str); 14] = [
+pub const INJECTED: [(Fault, FaultKind, &str); 15] = [
     (Fault::Partition, FaultKind::Partition, "partitions"),
     (Fault::Link, FaultKind::Link, "bad links"),
     (Fault::Pause, FaultKind::Pause, "pauses"),
@@ -61,6 +64,7 @@ pub const INJECTED: [(Fault, FaultKind, &str); 14] = [
     (Fault::DiskRollback, FaultKind::Restore, "rollbacks of disks"),
     (Fault::Reconfigure, FaultKind::Reconfigure, "changes of the members"),
     (Fault::Call, FaultKind::DropMessage, "faults of single calls"),
+    (Fault::Cancellation, FaultKind::Cancel, "cancelled handlers"),
 ];
 
 /// The kinds of random faults that a fault stands for on this host.
@@ -88,6 +92,7 @@ pub fn swarm_kinds(fault: Fault, host: HostProfile) -> Vec<SwarmKind> {
         Fault::DiskRollback => vec![Kind::Restore],
         Fault::Reconfigure => vec![Kind::Reconfigure],
         Fault::Call => vec![Kind::LostCall, Kind::SlowCall],
+        Fault::Cancellation => vec![Kind::Cancel],
     }
 }
 
@@ -106,6 +111,10 @@ impl Description {
     pub fn is_exposed_to(&self, fault: Fault) -> bool {
         match fault {
             Fault::Call => self.has_host(HostRole::Store),
+            Fault::Cancellation => {
+                self.host.can_have(FaultKind::Cancel)
+                    && self.default_clients != DefaultClients::None
+            }
             _ => true,
         }
     }
@@ -127,6 +136,13 @@ impl Description {
         if self.survives_fault(Fault::Call) && !self.host.has_tasks {
             let problem = "it survives Fault::Call, but only async services call stores";
             return Err((problem.to_owned(), "for messages, use `Fault::Link`".to_owned()));
+        }
+
+        if self.survives_fault(Fault::Cancellation) && !self.is_exposed_to(Fault::Cancellation) {
+            let problem = "it survives Fault::Cancellation, but only the `client` function of an \
+                async service that is not traced can be cancelled";
+            let fix = "leave `Fault::Cancellation` out of `survives`";
+            return Err((problem.to_owned(), fix.to_owned()));
         }
 
         let may_stop = |(kind, size): (&NodeKind, &usize)| {

@@ -20,6 +20,7 @@ pub enum SwarmKind {
     LostCall,
     SlowCall,
     ResetConnections,
+    Cancel,
     Crash,
     PowerFailureOfOne,
     PowerFailureOfMajority,

@@ -94,7 +94,7 @@ impl Words<'_> {
             Fact::Restored(copied) => format!("gets its disk back as it was at {copied}"),
             Fact::Damaged(file) => damage_clause(file),
             Fact::CommandEnded(end) => command_clause(*end),
-            Fact::Intervened(result) => intervention_clause(*result),
+            Fact::Intervened(result) => self.intervention_clause(*result),
             Fact::ClockCorrected(step) => correction_clause(*step),
             Fact::Paused => "is paused".into(),
             Fact::Resumed => "resumes".into(),
@@ -167,6 +167,26 @@ impl Words<'_> {
             Fact::Note(note) => self.note_clause(note),
         };
         Sentence { subject: String::new(), clause, detail }
+    }
+
+    /// The outcome of a fault that is aimed at processes, tasks or connections, as a clause without
+    /// a subject: `loses 2 connections`.
+    fn intervention_clause(&self, result: InterventionResult) -> String {
+        match result {
+            InterventionResult::Killed(process) => format!("has its process `{process}` killed"),
+            InterventionResult::Paused(process) => format!("has its process `{process}` paused"),
+            InterventionResult::ThreadPaused { process, call } => {
+                format!("has a thread of `{process}` paused before `{call}`")
+            }
+            InterventionResult::Released(process) => format!("ends this pause of `{process}`"),
+            InterventionResult::NoProcess => "has no such process".into(),
+            InterventionResult::Reset(0) => "has no connection to reset".into(),
+            InterventionResult::Reset(count) => format!("loses {}", count_of(count, "connection")),
+            InterventionResult::Executed(end) => command_clause(end),
+            InterventionResult::Cancelled { request, .. } => {
+                format!("drops the handler of {} at an `await`", self.request(request))
+            }
+        }
     }
 
     /// A note, as a clause to follow the name of its node.
@@ -272,23 +292,6 @@ fn damage_clause(DamagedFile { path, kind, bytes }: &DamagedFile) -> String {
         DamageKind::Zero => format!("has {bytes} of `{path}` zeroed, at offset {start}"),
         DamageKind::Truncate => format!("loses the last {bytes} of `{path}`, from offset {start}"),
         DamageKind::Remove => format!("loses the file `{path}`"),
-    }
-}
-
-/// The outcome of a fault that is aimed at processes or connections, as a clause without a subject:
-/// `loses 2 connections`.
-fn intervention_clause(result: InterventionResult) -> String {
-    match result {
-        InterventionResult::Killed(process) => format!("has its process `{process}` killed"),
-        InterventionResult::Paused(process) => format!("has its process `{process}` paused"),
-        InterventionResult::ThreadPaused { process, call } => {
-            format!("has a thread of `{process}` paused before `{call}`")
-        }
-        InterventionResult::Released(process) => format!("ends this pause of `{process}`"),
-        InterventionResult::NoProcess => "has no such process".into(),
-        InterventionResult::Reset(0) => "has no connection to reset".into(),
-        InterventionResult::Reset(count) => format!("loses {}", count_of(count, "connection")),
-        InterventionResult::Executed(end) => command_clause(end),
     }
 }
 

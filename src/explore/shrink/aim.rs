@@ -7,8 +7,10 @@
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::index::TraceIndex;
-use elara_base::trace::{Event, Fact};
-use elara_simulation::world::fault::{ConcreteFault, MessageFault, ScheduledFault, Target};
+use elara_base::trace::{Event, Fact, InterventionResult};
+use elara_simulation::world::fault::{
+    ConcreteFault, Intervention, MachineFault, MessageFault, ScheduledFault, Target,
+};
 
 use crate::shrink::{Shrinker, edit};
 
@@ -49,6 +51,16 @@ fn aimed_at(
     index: &TraceIndex<'_>,
     nodes: usize,
 ) -> Option<(Instant, ConcreteFault)> {
+    if let Fact::Intervened(InterventionResult::Cancelled { request, nth }) = hit.fact {
+        let arrival =
+            *index.arrivals(request).iter().rfind(|arrival| arrival.number < hit.number)?;
+        let is_alike =
+            |event: &&Event| matches!(event.fact, Fact::Requested(_)) && event.node == hit.node;
+        let (at, _) = start_before(arrival, index.before(arrival.number).iter().filter(is_alike));
+        let cancel = MachineFault::Kernel(Intervention::Cancel(nth));
+        return Some((at, cancel.on(Target::Node(hit.node?))));
+    }
+
     let (ConcreteFault::Message(fault), Fact::Sent { from, to, kind, .. }) = (fault, &hit.fact)
     else {
         return None;

@@ -21,6 +21,7 @@ use crate::sample;
 
 const DOCUMENT: &str = include_str!("../../../docs/reference/traces.md");
 const REQUEST: RequestId = RequestId { session: 1, sequence: 1 };
+const CANCELLED: InterventionResult = InterventionResult::Cancelled { request: REQUEST, nth: 1 };
 
 fn event(number: u64, cause: u64, node: Option<NodeId>, fact: Fact) -> Event {
     Event { at: Instant::from_nanos(9), number, cause, node, group: GroupId(0), fact }
@@ -76,7 +77,8 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
         Fact::Intervened(InterventionResult::ThreadPaused { .. }) => {
             Fact::Intervened(InterventionResult::Reset(2))
         }
-        Fact::Intervened(InterventionResult::Reset(_)) => {
+        Fact::Intervened(InterventionResult::Reset(_)) => Fact::Intervened(CANCELLED),
+        Fact::Intervened(InterventionResult::Cancelled { .. }) => {
             Fact::Intervened(InterventionResult::Executed(CommandEnd::Failed("no")))
         }
         Fact::Intervened(_) => Fact::ClockCorrected(-5),

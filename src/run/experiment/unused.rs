@@ -13,7 +13,7 @@ use elara_simulation::world::nemesis::{HealScope, Nemesis, SwarmEntry};
 use crate::experiment::{allowed_faults, settings, size};
 
 /// The faults that most clusters should survive.
-const COMMON: [Fault; 8] = [
+const COMMON: [Fault; 9] = [
     Fault::Partition,
     Fault::Link,
     Fault::Pause,
@@ -22,6 +22,7 @@ const COMMON: [Fault; 8] = [
     Fault::ClockSkew,
     Fault::DiskError,
     Fault::Call,
+    Fault::Cancellation,
 ];
 
 /// A sentence for each part of a user's cluster that no run of this scenario tests. Each has the

@@ -168,6 +168,7 @@ fn why_no_effect(index: u32, scenario: &Scenario, overview: &Overview) -> &'stat
                     "no process had such a command line, or it wrote and sent too little meanwhile"
                 }
                 Intervention::ResetConnections => "no connection was open",
+                Intervention::Cancel(_) => "no handler waited often enough",
                 Intervention::Execute(_) => {
                     "its command failed or never started; `--logs DIR` keeps its output"
                 }

@@ -7,6 +7,7 @@ use elara_base::primitives::fault_kind::FaultKind;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::system::Description;
+use elara_base::system::survived::Fault;
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
     ClockFault, DiskFault, Intervention, LinkChange, LinkFault, Loss, MessageFault, Target,
@@ -235,6 +236,15 @@ pub fn intervention_keys(
         Intervention::ResetConnections => {
             keys.key(name, "the nodes whose connections are reset").required(target, TARGET);
         }
+        Intervention::Cancel(nth) => {
+            keys.key(name, "the nodes, on each of which one handler is dropped")
+                .required(target, TARGET);
+            keys.key(
+                "nth",
+                "when: each wait of a handler counts at its start and at its end; default 1",
+            )
+            .defaulted(nth, ORDINAL);
+        }
         Intervention::Execute(command) => {
             keys.key(name, "the command, which has the server's directory and environment")
                 .required(command, INTERNED_COMMAND);
@@ -259,7 +269,10 @@ pub fn intervention_keys(
 /// it. The hint names a similar fault, such as `crash` for `kill-process`.
 pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>) -> Decoded<()> {
     let host = context.system().host;
-    if host.can_have(intervention.kind()) {
+    let is_cancel = matches!(intervention, Intervention::Cancel(_));
+    if host.can_have(intervention.kind())
+        && (!is_cancel || context.system().is_exposed_to(Fault::Cancellation))
+    {
         return Ok(());
     }
 
@@ -268,8 +281,11 @@ pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>
         Intervention::PauseProcess(_) | Intervention::PauseThread(_) => ("real processes", "pause"),
         Intervention::KillProcess(_) => ("real servers", "crash"),
         Intervention::Execute(_) => ("real servers", "damage"),
+        Intervention::Cancel(_) => ("the `client` function of an untraced async service", "crash"),
     };
-    let hint = if host.has_tcp && intervention.is_pause() {
+    let hint = if is_cancel {
+        format!("use `{other}`")
+    } else if host.has_tcp && intervention.is_pause() {
         format!("use `{other}`, or run the service with `traced`")
     } else {
         format!("use `{other}`, or describe the cluster with `servers` and `clients`")

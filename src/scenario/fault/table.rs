@@ -12,7 +12,7 @@ use crate::fault::FaultSpec;
 
 /// All kinds of faults. The first match wins, so `restart` must come after the faults that have a
 /// `restart` key.
-pub const FAULTS: [FaultSpec; 27] = [
+pub const FAULTS: [FaultSpec; 28] = [
     FaultSpec {
         name: "partition",
         synonyms: &[
@@ -220,6 +220,14 @@ pub const FAULTS: [FaultSpec; 27] = [
         example: r#"{ "at": "7s", "reset-connections": "any" }"#,
         has_duration: false,
         default_fault: || MachineFault::Kernel(Intervention::ResetConnections).on(Target::All),
+    },
+    FaultSpec {
+        name: "cancel",
+        synonyms: &["cancellation", "drop-handler", "abort-task"],
+        about: "An async service's handler of a client's operation is dropped at an `await`.",
+        example: r#"{ "at": "7s", "cancel": "n1", "nth": 3 }"#,
+        has_duration: false,
+        default_fault: || MachineFault::Kernel(Intervention::Cancel(1)).on(Target::All),
     },
     FaultSpec {
         name: "execute",

@@ -68,6 +68,10 @@ impl Simulation {
             | InterventionResult::Reset(1..) => {
                 self.faults.took_effect.insert(fault.index, true);
             }
+            InterventionResult::Cancelled { .. } => {
+                self.faults.took_effect.insert(fault.index, true);
+                self.faults.spans[fault_id as usize].unaffected.retain(|other| *other != node);
+            }
             _ => {}
         }
 

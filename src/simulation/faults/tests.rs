@@ -11,7 +11,7 @@ use elara_base::node::host::NodeHost;
 use elara_base::node::intervention::{InterventionOrder, InterventionResult};
 use elara_base::node::kernel::KernelHooks;
 use elara_base::primitives::distribution::Distribution;
-use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::AtMost;
@@ -40,7 +40,7 @@ const NODES: u32 = 5;
 const STEP: Duration = Duration::from_millis(50);
 
 /// All kinds but `administer`, which needs real servers.
-const KINDS: [FaultKind; 25] = [
+const KINDS: [FaultKind; 26] = [
     FaultKind::Partition,
     FaultKind::Link,
     FaultKind::DropMessage,
@@ -58,6 +58,7 @@ const KINDS: [FaultKind; 25] = [
     FaultKind::PauseProcess,
     FaultKind::PauseThread,
     FaultKind::ResetConnections,
+    FaultKind::Cancel,
     FaultKind::Execute,
     FaultKind::SlowCpu,
     FaultKind::FaultPoint,
@@ -112,6 +113,10 @@ impl KernelHooks<Self> for BusyNode {
                 InterventionResult::Paused(name)
             }
             Intervention::ResetConnections => InterventionResult::Reset(1),
+            Intervention::Cancel(nth) => InterventionResult::Cancelled {
+                request: RequestId { session: 1, sequence: 1 },
+                nth,
+            },
             Intervention::Execute(_) => InterventionResult::Executed(CommandEnd::Succeeded),
         };
         ctx.machine().report_intervention(fault, result);
@@ -198,6 +203,7 @@ fn fault_of(
         FaultKind::PauseProcess => kernel(Intervention::PauseProcess("worker")),
         FaultKind::PauseThread => kernel(Intervention::PauseThread("worker")),
         FaultKind::ResetConnections => kernel(Intervention::ResetConnections),
+        FaultKind::Cancel => kernel(Intervention::Cancel(1)),
         FaultKind::Execute => kernel(Intervention::Execute("true")),
         FaultKind::SlowCpu => MachineFault::SlowCpu(STEP / 2).on(target),
         FaultKind::FaultPoint => MachineFault::Point("point").on(target),

@@ -200,7 +200,11 @@ impl ConcreteFault {
     #[must_use]
     #[doc(hidden)]
     pub const fn is_aimed(&self) -> bool {
-        matches!(self, Self::Message(_))
+        matches!(
+            self,
+            Self::Message(_)
+                | Self::Machine { effect: MachineFault::Kernel(Intervention::Cancel(_)), .. }
+        )
     }
 
     /// The delay until its nodes restart: `None` if this kind of fault has no such setting, and

@@ -385,6 +385,17 @@ fn rows_of_faults() -> Vec<Row> {
                 .survives([Fault::ClockSkew])
             )
         },
+        Row {
+            service: Some(|| {
+                let slow = async |_, _| {
+                    tokio::time::sleep(TICK).await;
+                    Value::Nil
+                };
+                idle_service().client(&["bump"], slow).survives([Fault::Cancellation])
+            }),
+            excuse: Some("cancelled handlers"),
+            ..row("survives", Effect::InSomeRun(|run| has_fault(run, "cancel")))
+        },
         shared!(
             "assumes_no",
             |_| "started",

@@ -52,6 +52,7 @@ pub struct FaultTraits {
 pub enum FaultClass {
     Action,
     Administer,
+    Cancel,
     Clock,
     Damage,
     Disk,
@@ -381,6 +382,7 @@ const fn kernel(intervention: Intervention) -> FaultTraits {
         Intervention::PauseThread(_) => (FaultClass::PauseThread, PartlyHalted, WhenUndone),
         Intervention::ResetConnections => (FaultClass::ResetConnections, Disrupted, ByItself),
         Intervention::Execute(_) => (FaultClass::Execute, Disrupted, ByItself),
+        Intervention::Cancel(_) => (FaultClass::Cancel, Disrupted, ByItself),
     };
     FaultTraits {
         class,
@@ -456,6 +458,7 @@ impl FaultClass {
         match self {
             Self::Action => "action",
             Self::Administer => "administer",
+            Self::Cancel => "cancel",
             Self::Clock => "clock",
             Self::Damage => "damage",
             Self::Disk => "disk",

@@ -65,7 +65,7 @@ use crate::world::nemesis::swarm::bad_network::BadNetwork;
 use crate::world::nemesis::swarm::choice::FaultChoice;
 pub use crate::world::nemesis::swarm::choice::{SwarmObstacle, obstacle};
 pub use crate::world::nemesis::swarm::kinds::ANY_PROCESS;
-use crate::world::nemesis::swarm::kinds::KINDS;
+use crate::world::nemesis::swarm::kinds::{KINDS, VictimCount};
 use crate::world::nemesis::swarm::round::{RoundFault, RoundPlan};
 pub(crate) use crate::world::nemesis::swarm::sampler::choose;
 use crate::world::nemesis::swarm::sampler::{FaultSampler, millis};
@@ -105,7 +105,7 @@ const USUAL_CALM_MAX: Duration = millis(1_000);
 /// The possible numbers of actions in a timed run.
 const ACTION_COUNTS: [u64; 3] = [8, 32, 96];
 
-/// The possible numbers of faults of each kind that hits a single call. Most seeds have some.
+/// The possible numbers of faults of each kind that hits a single call or handler.
 const SCATTERED_COUNTS: [u64; 4] = [0, 2, 8, 24];
 /// The shortest delay of a slow call. It is doubled up to `CALL_DELAY_DOUBLINGS` times, and then
 /// up to once more, so that some calls outlast their timeouts.
@@ -399,7 +399,7 @@ impl Swarm {
 
     /// The faults that are scheduled before the run: the kinds that require it, and the *actions*,
     /// which are inputs that nodes define. Some seeds add one link or disk that is always slow, a
-    /// cut that begins just before the recovery phase, or faults of single calls.
+    /// cut that begins just before the recovery phase, or faults of single calls and handlers.
     #[must_use]
     pub fn fixed_faults(&self) -> Vec<ScheduledFault> {
         let scope = &self.scope;
@@ -472,8 +472,8 @@ impl Swarm {
         faults
     }
 
-    /// The faults of single calls, at random times. Each hits whichever node calls next, so the
-    /// busiest node gets the most.
+    /// The faults of single calls and handlers, at random times. Most seeds have some. That of a
+    /// call hits whichever node calls next, so the busiest node gets the most.
     fn scattered_faults(&self) -> Vec<ScheduledFault> {
         let scope = &self.scope;
         let stream = &mut stream_of(self.seed, "the scattered faults");
@@ -485,7 +485,9 @@ impl Swarm {
                 let shortest = CALL_DELAY_MIN * (1 << stream.below(CALL_DELAY_DOUBLINGS + 1));
                 let delay = stream.duration(shortest, 2 * shortest);
 
-                let mut sampler = FaultSampler::new(scope, stream.word(), &self.pool, delay);
+                let one = [stream.one_of(&self.pool)];
+                let victims = if choice.count == VictimCount::One { &one } else { &self.pool[..] };
+                let mut sampler = FaultSampler::new(scope, stream.word(), victims, delay);
                 let drawn = choice.draw(&mut sampler).into_iter();
                 faults.extend(drawn.map(|fault| ScheduledFault { at, ..fault }));
             }

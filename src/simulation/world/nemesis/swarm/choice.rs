@@ -252,10 +252,10 @@ impl FaultChoice {
         )
     }
 
-    /// Whether a fault of this kind hits a single call. One such fault seldom matters, so a run
-    /// gets many of them besides its rounds.
+    /// Whether a fault of this kind hits a single call or handler. One such fault seldom matters,
+    /// so a run gets many of them besides its rounds.
     pub const fn is_scattered(&self) -> bool {
-        matches!(self.kind, SwarmKind::LostCall | SwarmKind::SlowCall)
+        matches!(self.kind, SwarmKind::LostCall | SwarmKind::SlowCall | SwarmKind::Cancel)
     }
 
     pub const fn is_command(&self) -> bool {

@@ -11,6 +11,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::SwarmKind;
+use elara_base::system::survived::Fault;
 use elara_base::trace::DamageKind;
 
 use crate::world::fault::{
@@ -37,7 +38,7 @@ const LONG_CLOCK_STEP_NANOS: i64 = 4_000_000_000;
 /// One partition in this many comes and goes, if it lasts long enough for that.
 const FLAPPING_ONE_IN: u64 = 4;
 
-/// An aimed fault hits one of this many next events, so that it reaches each call of a sequence.
+/// An aimed fault hits one of this many next events, so that it reaches each one of a sequence.
 const AIMED_NTH_MAX: u64 = 8;
 
 /// The number of victims that a kind of fault takes.
@@ -113,6 +114,11 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
         // Connections within a machine are spared.
         let has_peer = sampler.scope.cluster.size() > 1 || sampler.host().has_client_programs;
         only_if(has_peer, intervention(sampler, Intervention::ResetConnections))
+    }),
+    (SwarmKind::Cancel, "cancel", 4, One, |sampler| {
+        let nth = 1 + sampler.varying_stream().below(AIMED_NTH_MAX);
+        let has_handlers = sampler.scope.system.is_exposed_to(Fault::Cancellation);
+        only_if(has_handlers, intervention(sampler, Intervention::Cancel(nth)))
     }),
     (SwarmKind::Crash, "crash", 12, Any, |sampler| {
         instantaneous(ConcreteFault::Crash {
