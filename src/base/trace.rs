@@ -3,6 +3,7 @@
 //! Each fact is added to the digest, kept if a trace was requested, and passed to the checkers that
 //! subscribe to its class. Facts are plain data; they are only formatted if a trace is kept.
 
+pub mod calls;
 pub mod excerpt;
 mod health;
 pub mod index;

@@ -18,6 +18,7 @@
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
+mod calls;
 mod comparison;
 pub mod faults;
 mod listing;
@@ -120,6 +121,7 @@ impl Explanation {
         if faults == FaultList::Reduced && scenario.workload.script.is_some() {
             selection.pick_all_operations_if_few(violation);
         }
+        selection.pick_calls(violation);
 
         let transactions = if proof.dependencies.is_some() { &proof.operations[..] } else { &[] };
         // Without a headline from the proof, this checker has compared versions. The answers may

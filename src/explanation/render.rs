@@ -13,11 +13,12 @@ use elara_base::claim::membership::Membership;
 use elara_base::claim::{Claim, Role};
 use elara_base::history::{HistoryEvent, Phase, Value, functions};
 use elara_base::node::disk::DiskAction;
-use elara_base::node::note::NoteKind;
+use elara_base::node::note::{Note, NoteKind};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::calls::TracedCall;
 use elara_base::trace::index::TracedOperation;
 use elara_base::trace::{Event, Fact, Interest, Stop};
 use elara_base::words::losses::{lost_amount, lost_parts, lost_parts_if, shown_path};
@@ -62,6 +63,9 @@ impl<'a> Renderer<'a> {
         if matches!(event.fact, Fact::Lost { .. }) {
             return vec![event.cause, event.number];
         }
+        if let Some(call) = self.call_noted_by(event) {
+            return Self::events_of_call(call, event);
+        }
 
         let end = self.operation_invoked_by(event).and_then(|operation| self.shown_end(operation));
         [event.number].into_iter().chain(end.map(|(end, _)| end.number)).collect()
@@ -71,6 +75,9 @@ impl<'a> Renderer<'a> {
     pub fn sentence(&self, event: &Event) -> Sentence {
         if let Some(operation) = self.operation_invoked_by(event) {
             return self.describe_operation(operation);
+        }
+        if let Some(call) = self.call_noted_by(event) {
+            return self.describe_call(call, event);
         }
 
         let words = self.words;
@@ -124,18 +131,7 @@ impl<'a> Renderer<'a> {
                     _ => clause,
                 }
             }
-            Fact::Note(note) => match note.kind {
-                NoteKind::Log => {
-                    format!("logs: {}", printable_line(&log_lines::message(&note.text), LINE_MAX))
-                }
-                NoteKind::Knows(source) if event.node == Some(source) => {
-                    format!("announces that {clause}")
-                }
-                NoteKind::Knows(source) => {
-                    format!("learns of {} that {clause}", words.node(source))
-                }
-                _ => clause,
-            },
+            Fact::Note(note) => self.describe_note(note, event, clause),
             Fact::Claimed(Claim::Role { generation, role: Role::Leader, .. }) => {
                 detail.clear();
                 clause + &self.votes_phrase(event, *generation).unwrap_or_default()
@@ -161,6 +157,22 @@ impl<'a> Renderer<'a> {
             _ => clause,
         };
         Sentence { subject, clause, detail }
+    }
+
+    /// Describes the note of `event`, whose plain wording is `clause`.
+    fn describe_note(&self, note: &Note, event: &Event, clause: String) -> String {
+        match note.kind {
+            NoteKind::Log => {
+                format!("logs: {}", printable_line(&log_lines::message(&note.text), LINE_MAX))
+            }
+            NoteKind::Knows(source) if event.node == Some(source) => {
+                format!("announces that {clause}")
+            }
+            NoteKind::Knows(source) => {
+                format!("learns of {} that {clause}", self.words.node(source))
+            }
+            _ => clause,
+        }
     }
 
     /// Describes an event briefly, for the list of its step's effects.
@@ -237,6 +249,11 @@ impl<'a> Renderer<'a> {
     /// The `Debug` text of the message that the event with this number sends, or of its timer, if
     /// the run has kept that.
     fn debug_text(&self, number: u64) -> Option<String> {
+        let index = self.words.index();
+        if let Some(call) = index.event(number).and_then(|sent| index.call_of(sent)) {
+            return Some(Self::call_message(call, number));
+        }
+
         let overview = &self.run.overview;
         // The messages of elara's own systems are long, and have names that say enough.
         let is_named = overview.is_of_built_in_system() && overview.played.steps.is_none();
@@ -387,6 +404,16 @@ impl<'a> Renderer<'a> {
         let all = self.words.index().operations();
         let position = all.binary_search_by_key(&event.number, |operation| operation.begin.number);
         Some(&all[position.ok()?])
+    }
+
+    /// The call to a store, if an event is the note of its start or of its effect.
+    fn call_noted_by(&self, event: &Event) -> Option<&TracedCall<'_>> {
+        match &event.fact {
+            Fact::Note(note) if matches!(note.kind, NoteKind::Call(..)) => {
+                self.words.index().call_of(event)
+            }
+            _ => None,
+        }
     }
 
     /// Whether an operation is a test command, which may take as long as the run.

@@ -9,12 +9,14 @@
 //!                       -> the broken rules that touch all that
 //!                       -> notes and log lines                   (notes)
 //!                       -> faults, and what they have hit        (faults)
+//!                       -> calls to stores, and their objects    (calls)
 //! ```
 //!
 //! The *proof* is the client operations that show the violation. A *finding* is a broken rule that
 //! a checker reports. A *note* is a remark that a node writes into the trace. To *follow* an event
 //! is to pick the events that explain it.
 
+mod calls;
 mod faults;
 mod notes;
 mod operations;

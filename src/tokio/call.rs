@@ -78,9 +78,7 @@ impl Call {
             has_reply: Notify::new(),
         });
 
-        let is_read = READ_VERBS.iter().any(|verb| call.method().starts_with(verb));
-        let object = Digest::of(&(store, call.label.split_whitespace().nth(1)));
-        process.report_call(&call, CallStage::Sent { object, is_read });
+        process.report_call(&call, call.first_stage());
 
         let mut wait = Wait { process, call: &call, end: Some(CallStage::Dropped) };
         if tokio::time::timeout(timeout, call.has_reply.notified()).await.is_err() {
@@ -90,6 +88,17 @@ impl Call {
 
         wait.end = None;
         Some(take(&call.result).expect("the store has put the result before its reply"))
+    }
+
+    /// The stage `Sent`, with what the label says about the call. Its second word is the object.
+    fn first_stage(&self) -> CallStage {
+        let object = self.label.split_whitespace().nth(1).unwrap_or_default();
+        let folder = object.trim_end_matches(|letter| letter != '/');
+        CallStage::Sent {
+            object: Digest::of(&(self.store, object)),
+            folder: Digest::of(&(self.store, folder)),
+            is_read: READ_VERBS.iter().any(|verb| self.method().starts_with(verb)),
+        }
     }
 
     /// The first word of the label, or else `call`. It becomes a kind of message, of which there

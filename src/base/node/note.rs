@@ -77,6 +77,8 @@ pub enum CallStage {
     Sent {
         /// The digest of the name of the object that the call is about.
         object: u64,
+        /// The digest of that name through its last `/`, which is the object of a listing.
+        folder: u64,
         /// Whether its label suggests that it changes nothing.
         is_read: bool,
     },

@@ -6,6 +6,7 @@ use crate::claim::{Claim, Role};
 use crate::history::{HistoryEvent, Phase, Value};
 use crate::primitives::ids::{GroupId, NodeId, RequestId};
 use crate::primitives::sorted::{SortedMap, sort_by_key};
+use crate::trace::calls::TracedCall;
 use crate::trace::{Event, Fact, Interest};
 
 /// An operation of a client, with its events.
@@ -42,7 +43,7 @@ pub enum EntryOrigin {
     NoOp,
 }
 
-/// A trace, and the tables that find its events. Building it takes one pass, and a sort of the
+/// A trace, and the tables that find its events. Building it takes two passes, and a sort of the
 /// requests and the log entries.
 #[derive(Debug, Default)]
 pub struct TraceIndex<'a> {
@@ -53,6 +54,7 @@ pub struct TraceIndex<'a> {
     /// The first restart of each node that has one.
     restarts: Vec<&'a Event>,
     operations: Vec<TracedOperation<'a>>,
+    calls: Vec<TracedCall<'a>>,
 
     // The following tables are sorted by their keys. Equal keys are in the order of the trace.
     /// For each request, the position of its operation in `operations`.
@@ -71,7 +73,8 @@ impl<'a> TraceIndex<'a> {
     #[must_use]
     pub fn new(events: &'a [Event]) -> Self {
         let classes = events.iter().map(|event| event.fact.class()).collect();
-        let mut index = Self { events, classes, ..Self::default() };
+        let mut index =
+            Self { events, classes, calls: TracedCall::all_in(events), ..Self::default() };
 
         // For each process, the position of its open operation.
         let mut in_flight: SortedMap<u64, usize> = SortedMap::new();
@@ -184,6 +187,19 @@ impl<'a> TraceIndex<'a> {
     #[must_use]
     pub fn operations(&self) -> &[TracedOperation<'a>] {
         &self.operations
+    }
+
+    /// The calls to stores, in the order of their starts.
+    #[must_use]
+    pub fn calls(&self) -> &[TracedCall<'a>] {
+        &self.calls
+    }
+
+    /// The call that an event is a part of: see [`TracedCall::has_event`].
+    #[must_use]
+    pub fn call_of(&self, event: &Event) -> Option<&TracedCall<'a>> {
+        let begun = self.calls.partition_point(|call| call.begin.number <= event.number);
+        self.calls[..begun].iter().rfind(|call| call.has_event(event))
     }
 
     /// The operation that sent this request. The request that opens a session has none.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use elara_base::history::Value;
 use elara_base::node::disk::DiskAction;
 use elara_base::trace::index::TracedOperation;
-use elara_base::trace::{Event, Fact, Interest, Stop};
+use elara_base::trace::{Event, Fact, Interest, InterventionResult, Stop};
 use elara_base::words::losses::shown_path;
 use elara_simulation::outcome::{FaultOrigin, FaultSpan};
 use elara_simulation::world::fault::{FaultClass, FaultRole, ProcessEffect};
@@ -109,6 +109,10 @@ impl<'a> Selection<'a> {
         }
 
         for (rank, (began, span)) in faults.into_iter().enumerate() {
+            if self.pick_hit(span) {
+                continue;
+            }
+
             self.pick([began], Essential);
             let later = &events[events.partition_point(|event| event.number <= began.number)..];
             self.pick_disk_effects(began, span, later);
@@ -123,6 +127,29 @@ impl<'a> Selection<'a> {
 
         self.pick(switch_offs.into_iter().map(|(began, _)| began), Essential);
         self.pick_retried_syncs();
+    }
+
+    /// Picks the call or the handler that a fault has hit, in place of the fault, which may have
+    /// waited long for it. Returns whether it is such a fault.
+    fn pick_hit(&mut self, span: &FaultSpan) -> bool {
+        let index = self.index;
+        if !span.fault.is_aimed() {
+            return false;
+        }
+        let Some(hit) = index.hit_by(span.index) else { return false };
+        // It has done nothing until the violation.
+        if hit.number > self.last {
+            return true;
+        }
+
+        if let Fact::Intervened(InterventionResult::Cancelled { request, .. }) = hit.fact {
+            self.pick([hit], Essential);
+            self.pick(index.operation(request).map(|operation| operation.begin), Essential);
+            return true;
+        }
+        let call = index.call_of(hit);
+        self.pick(call.map(|call| call.main_event(self.last)), Essential);
+        call.is_some()
     }
 
     /// The first sign of trouble after a fault `began`: a log line among `complaints`, or the exit

@@ -171,7 +171,7 @@ impl<'a> Selection<'a> {
     }
 
     /// The event in which a node has sent the answer to an operation.
-    fn answer_event(&self, operation: &TracedOperation<'_>) -> Option<&'a Event> {
+    pub(super) fn answer_event(&self, operation: &TracedOperation<'_>) -> Option<&'a Event> {
         if self.run.overview.host().has_client_programs {
             return sent_answer(self.words, operation);
         }
