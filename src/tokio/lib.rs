@@ -34,6 +34,8 @@
 //! - `simulation`: the simulator, for `[dev-dependencies]`. Outside a simulated node, sockets and
 //!   files are still real, so your other tests are not affected.
 //! - `traced`: runs code that uses real sockets, files or threads, on Linux. It is much slower.
+//! - `object_store`: an implementation of that crate's trait, such as `InMemory`, can be a store
+//!   that the nodes share. It is for `[dev-dependencies]` too.
 //! - `axum`, `tonic`: their servers accept the sockets of this crate.
 //!
 //! Build your tests with `--cfg tokio_unstable`. Without it, `tokio::select!` cannot be seeded
@@ -70,6 +72,8 @@ pub mod net;
 mod network;
 #[cfg(feature = "simulation")]
 mod node;
+#[cfg(feature = "object_store")]
+mod objects;
 #[cfg(feature = "simulation")]
 mod panics;
 #[cfg(feature = "simulation")]

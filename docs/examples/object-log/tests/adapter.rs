@@ -1,0 +1,85 @@
+//! elara's adapter for `object_store`, judged by the tests that this crate offers to implementers.
+//! They are those that it runs for `InMemory` itself. A copy of the example does not need this file.
+
+use std::time::Duration;
+
+use elara_tokio::{Cluster, Remote, service};
+use object_store::integration as suite;
+use object_store::memory::InMemory;
+use object_store::{Error, ObjectStoreExt};
+
+/// A script on an empty bucket, which takes the calls of `test`.
+fn on_bucket(test: impl AsyncFn(Remote<InMemory>) + Send + Sync + 'static) -> Cluster {
+    let cluster = service(async |_| Ok(())).nodes(1).store("s3", InMemory::new);
+    cluster.script("client", async move |sim| {
+        test(sim.host().remote("s3")).await;
+        Ok(())
+    })
+}
+
+#[test]
+fn the_adapter_passes_the_tests_for_implementers() {
+    let cluster = on_bucket(async |bucket| {
+        suite::put_get_delete_list(&bucket).await;
+        suite::list_with_offset_exclusivity(&bucket).await;
+        suite::get_opts(&bucket).await;
+        suite::list_uses_directories_correctly(&bucket).await;
+        suite::list_with_delimiter(&bucket).await;
+        suite::rename_and_copy(&bucket).await;
+        suite::copy_if_not_exists(&bucket).await;
+        suite::stream_get(&bucket).await;
+        suite::put_opts(&bucket, true).await;
+        suite::multipart(&bucket, &bucket).await;
+        suite::multipart_with_opts(&bucket, &bucket).await;
+        suite::put_get_attributes(&bucket).await;
+        suite::multipart_put_part_out_of_order(&bucket, &bucket).await;
+    });
+    cluster.expect_ok(1..=1);
+}
+
+fn with_fault(cluster: Cluster, fault: &str) -> Cluster {
+    cluster.set(format!(r#"faults=[{{"at": "0s", {fault}}}]"#))
+}
+
+#[test]
+fn parts_keep_their_order_if_their_requests_do_not() {
+    let cluster = on_bucket(async |bucket| {
+        let mut upload = bucket.put_multipart(&"file".into()).await.unwrap();
+        let parts = [upload.put_part("a".into()), upload.put_part("b".into())];
+        futures_util::future::try_join_all(parts).await.unwrap();
+        upload.complete().await.unwrap();
+        assert_eq!(bucket.get(&"file".into()).await.unwrap().bytes().await.unwrap(), "ab");
+    });
+    let late =
+        r#""delay-message": {"from": "client", "to": "s3", "kind": "put-part", "by": "100ms"}"#;
+    with_fault(cluster, late).expect_ok(1..=3);
+}
+
+#[test]
+fn an_upload_with_a_lost_part_cannot_be_completed() {
+    let cluster = on_bucket(async |bucket| {
+        let mut upload = bucket.put_multipart(&"file".into()).await.unwrap();
+        upload.put_part("a".into()).await.unwrap_err();
+        upload.put_part("b".into()).await.unwrap();
+        assert!(upload.complete().await.unwrap_err().to_string().contains("part 0"));
+        assert!(matches!(bucket.head(&"file".into()).await, Err(Error::NotFound { .. })));
+    });
+    let lost = r#""drop-message": {"from": "client", "to": "s3", "kind": "put-part"}"#;
+    with_fault(cluster, lost).expect_ok(1..=3);
+}
+
+#[test]
+fn a_rename_can_fail_between_its_copy_and_its_delete() {
+    let cluster = on_bucket(async |bucket| {
+        let bucket = bucket.with_timeout(Duration::from_millis(50));
+        bucket.put(&"old".into(), "a".into()).await.unwrap();
+        let failed = bucket.rename(&"old".into(), &"new".into()).await;
+        assert!(matches!(failed, Err(Error::Generic { .. })));
+
+        for path in ["old", "new"] {
+            bucket.head(&path.into()).await.unwrap();
+        }
+    });
+    let lost = r#""drop-message": {"from": "client", "to": "s3", "kind": "delete"}"#;
+    with_fault(cluster, lost).expect_ok(1..=3);
+}
