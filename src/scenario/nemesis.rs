@@ -94,8 +94,7 @@ const SWARM: Variant = Variant::new(
 );
 
 /// The faults that a swarm's list cannot give by their name alone.
-const NOT_IN_SWARMS: [&str; 6] =
-    ["restart", "heal", "administer", "execute", "action", "delay-message"];
+const NOT_IN_SWARMS: [&str; 5] = ["restart", "heal", "administer", "execute", "action"];
 
 /// The faults that a swarm's list can spell out, to give them a certain command, version or
 /// process.

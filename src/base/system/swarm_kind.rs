@@ -17,6 +17,7 @@ pub enum SwarmKind {
     SlowLink,
     Link,
     DropMessage,
+    DelayMessage,
     LostCall,
     SlowCall,
     ResetConnections,

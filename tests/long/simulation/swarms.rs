@@ -98,8 +98,8 @@ fn only_runs_of_the_whole_size_must_reach_the_required_coverage_points() {
 
 #[test]
 fn a_swarm_of_one_kind_draws_no_other_and_switches_no_node_off() {
-    let kinds = "partition link drop-message crash power-failure wipe stop upgrade damage pause \
-                 freeze slow-cpu disk clock reconfigure";
+    let kinds = "partition link drop-message delay-message crash power-failure wipe stop upgrade \
+                 damage pause freeze slow-cpu disk clock reconfigure";
     for kind in kinds.split(' ') {
         let scenario = cheap_swarm("raft-kv", &[&format!(r#"nemesis={{"swarm":["{kind}"]}}"#)]);
         for seed in 1..=effort::sample_size(5, 20) {

@@ -187,8 +187,12 @@ impl FaultChoice {
         match self.kind {
             // Without TCP, a reset finds no connection, and a freeze is just another pause.
             SwarmKind::ResetConnections | SwarmKind::Freeze => host.has_tcp,
-            // Most programs are one process, for which these add little to `pause` and `crash`.
-            SwarmKind::KillProcess | SwarmKind::PauseProcess | SwarmKind::PauseThread => false,
+            // Most programs are one process, for which the first three add little to `pause` and
+            // `crash`. `slow-link` and `clog` already delay messages.
+            SwarmKind::KillProcess
+            | SwarmKind::PauseProcess
+            | SwarmKind::PauseThread
+            | SwarmKind::DelayMessage => false,
             _ => true,
         }
     }

@@ -102,11 +102,9 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     (SwarmKind::Clog, "clog", 1, Few, |sampler| lag(sampler, clog)),
     (SwarmKind::SlowLink, "slow-link", 1, Few, |sampler| lag(sampler, slow_link)),
     (SwarmKind::Link, "link", 4, Any, link),
-    (SwarmKind::DropMessage, "drop-message", 1, Any, |sampler| {
-        let nth = sampler.up_to(16);
-        let drop =
-            MessageFault { from: sampler.target(), to: Target::All, kind: None, nth, delay: None };
-        only_if(sampler.has_link_ends(2), instantaneous(ConcreteFault::Message(drop)))
+    (SwarmKind::DropMessage, "drop-message", 1, Any, |sampler| message(sampler, None)),
+    (SwarmKind::DelayMessage, "delay-message", 1, Any, |sampler| {
+        message(sampler, Some(sampler.length))
     }),
     (SwarmKind::LostCall, "lost-call", 4, Any, |sampler| call(sampler, None)),
     (SwarmKind::SlowCall, "slow-call", 4, Any, |sampler| call(sampler, Some(sampler.length))),
@@ -320,6 +318,13 @@ fn link(sampler: &mut FaultSampler<'_>) -> Faults {
     let both_ways = sampler.one_in(2);
     let link = LinkFault { from: sampler.target(), to: Target::All, both_ways, change };
     only_if(sampler.has_link_ends(2), sampler.lasting(ConcreteFault::Link(link)))
+}
+
+/// Drops or delays one of the victims' next messages.
+fn message(sampler: &mut FaultSampler<'_>, delay: Option<Duration>) -> Faults {
+    let nth = sampler.up_to(16);
+    let fault = MessageFault { from: sampler.target(), to: Target::All, kind: None, nth, delay };
+    only_if(sampler.has_link_ends(2), instantaneous(ConcreteFault::Message(fault)))
 }
 
 /// Drops or delays the request or the reply of one of the victims' next calls to a store.
