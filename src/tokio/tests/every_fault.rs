@@ -53,6 +53,8 @@ fn case(kind: &str, is_traced: bool) -> (&'static str, Outcome) {
         "kill-process" => (r#""n1", "matching": ".""#, Refusal("needs real servers")),
         "pause-process" | "pause-thread" => (r#""n1", "matching": ".", "for": "2s""#, if_traced),
         "reset-connections" => (r#""n1""#, Symptom("connection.reset")),
+        "cancel" if is_traced => (r#""n1""#, Refusal("an untraced async service")),
+        "cancel" => (r#""all""#, Symptom("handler.dropped")),
         "execute" => (r#""true", "on": "n1""#, Refusal("needs real servers")),
         "slow-cpu" => {
             (r#"{"nodes": "n1", "handler": "600ms"}, "for": "1s""#, Symptom("task.stalled"))
@@ -168,15 +170,27 @@ async fn ping(stream: &mut TcpStream) -> io::Result<()> {
     Ok(())
 }
 
-fn answer(operation: Operation) -> Value {
+/// Notices that it is dropped before the end of its handler.
+struct Unfinished;
+
+impl Drop for Unfinished {
+    fn drop(&mut self) {
+        cover("handler.dropped");
+    }
+}
+
+async fn answer(operation: Operation) -> Value {
     cover_if(&*operation.function == "reconfigure", "members.requested");
+    let unfinished = Unfinished;
+    sleep(MILLISECOND).await;
+    std::mem::forget(unfinished);
     operation.value
 }
 
 /// Three probes. They rely on nothing, so that no kind of fault is ruled out.
 fn probes<const IS_TRACED: bool>() -> Cluster {
     service(probe::<IS_TRACED>)
-        .client(&["read"], async |_, operation| answer(operation))
+        .client(&["read"], async |_, operation| answer(operation).await)
         .survives([Fault::Reconfigure, Fault::DiskRollback])
         .set("nemesis=[]")
         .set("duration=5s")

@@ -7,6 +7,7 @@
 )]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod cancellation;
 mod common;
 mod conformance;
 mod faults;
@@ -14,5 +15,6 @@ mod races;
 mod scripts;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod sandbox;
+mod stores;
 mod tcp_laws;
 mod verdicts;
