@@ -215,6 +215,11 @@ struct DeliveryChecker {
     exhausted: Option<ClientCall>,
     /// The end of the last dequeue of unknown outcome. It may have hidden a message for a while.
     last_unknown: Instant,
+    /// The first read of the finished jobs after the faults. Its *backlog* are the jobs that were
+    /// enqueued before it, and that it lacks.
+    first_final_read: Option<Moment>,
+    /// The end of the last read that showed a job of the backlog for the first time.
+    last_progress: Instant,
     has_acks: bool,
 }
 
@@ -228,6 +233,8 @@ impl DeliveryChecker {
             unanswered: Vec::new(),
             exhausted: None,
             last_unknown: Instant::ZERO,
+            first_final_read: None,
+            last_progress: Instant::ZERO,
             has_acks: false,
         })
     }
@@ -259,6 +266,27 @@ impl DeliveryChecker {
         }
     }
 
+    /// Notes whether a read of the finished jobs shows that the backlog has shrunk. Later jobs do
+    /// not count, because the probes of a run enqueue new ones even if an old one is lost.
+    fn note_progress(&mut self, read: &ClientCall) {
+        if !self.visibility.should_show(Instant::ZERO, &read.ended, read.invoked.at) {
+            return;
+        }
+        let Some(first_read) = self.first_final_read else {
+            self.first_final_read = Some(read.invoked);
+            return;
+        };
+
+        let is_in_backlog = |history: &MessageHistory| {
+            history.deliveries.is_empty()
+                && history.enqueued().any(|enqueue| enqueue.end.event < first_read.event)
+        };
+        let jobs = read.ended.operation.value.elements();
+        if jobs.iter().filter_map(|job| self.messages.get(job)).any(is_in_backlog) {
+            self.last_progress = read.end.at;
+        }
+    }
+
     /// The acknowledged enqueues of the messages that were not delivered.
     fn missing(&self) -> impl Iterator<Item = &ClientCall> {
         self.messages.values().flat_map(|history| history.enqueued().skip(history.deliveries.len()))
@@ -285,7 +313,8 @@ impl DeliveryChecker {
         let last = self.exhausted.as_ref()?;
         let first = self.missing().min_by_key(|enqueue| enqueue.end.event)?;
         // The queue gets time to recover after the enqueue, and after the last unknown dequeue.
-        let visible_since = first.end.at.max(self.last_unknown);
+        // While workers still drain their backlog, the job may be in it.
+        let visible_since = first.end.at.max(self.last_unknown).max(self.last_progress);
         if !self.visibility.must_show(visible_since, &last.ended, last.invoked.at) {
             return None;
         }
@@ -431,6 +460,9 @@ impl Checker for DeliveryChecker {
                 Phase::Info => self.last_unknown = call.end.at,
             }
             if phase == Phase::Ok {
+                if function.is(&DONE) {
+                    self.note_progress(&call);
+                }
                 self.on_result(&call);
             }
         }

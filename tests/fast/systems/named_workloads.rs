@@ -11,10 +11,14 @@ use elara_base::system::Description;
 use elara_scenario::ScenarioFile;
 
 /// Admits a request every 100 ms. As a set or a job queue, it shows each value after a delay.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Store {
     admitted: Option<LocalTime>,
     delay: Duration,
+    /// The least time between the showing of one value and that of the next.
+    pace: Duration,
+    /// It acknowledges its first value, but never shows it.
+    loses_first: bool,
     values: Vec<(LocalTime, Value)>,
 }
 
@@ -39,7 +43,10 @@ impl Node for Store {
             Reply::Fail("too many")
         } else {
             self.admitted = Some(now);
-            self.values.push((now + self.delay, request.operation.value));
+            let free = self.values.last().map_or(now, |(shown, _)| *shown + self.pace);
+            if !std::mem::take(&mut self.loses_first) {
+                self.values.push((free.max(now + self.delay), request.operation.value));
+            }
             Reply::ok(Value::Nil)
         };
         ctx.reply(request.token, reply);
@@ -51,8 +58,11 @@ fn store() -> Description {
 }
 
 fn run(workload: &str, delay_secs: u64, change: &str) -> RunReport {
-    let delay = Duration::from_secs(delay_secs);
-    let system = Described::new(store(), move |_, _| Store { delay, ..Store::default() });
+    run_with(Store { delay: Duration::from_secs(delay_secs), ..Store::default() }, workload, change)
+}
+
+fn run_with(node: Store, workload: &str, change: &str) -> RunReport {
+    let system = Described::new(store(), move |_, _| node.clone());
     let scenario = json!({
         "elara": 1, "name": "s", "system": { "kind": "store" }, "cluster": { "nodes": 1 },
         "workload": { "kind": workload, "routing": "fixed" }, "duration": "2s",
@@ -83,6 +93,21 @@ fn final_reads_are_repeated_until_they_are_complete_or_the_time_is_up() {
     // The job of the probe takes as long again.
     assert_eq!([&prompt, &slow].map(|run| run.virtual_ns / 1_000_000_000), [3, 14]);
     assert!(late.violations[0].message.contains("s after the faults, nor is any"), "{late}");
+}
+
+#[test]
+fn a_backlog_that_drains_is_no_loss_and_hides_none() {
+    // About 15 jobs are enqueued.
+    let verdict = |pace_millis, loses_first| {
+        let pace = Duration::from_millis(pace_millis);
+        let worker = Store { pace, loses_first, ..Store::default() };
+        run_with(worker, "job-queue", "recovery=10s").verdict
+    };
+
+    assert_eq!(verdict(1_000, false), RunVerdict::Ok);
+    assert_eq!(verdict(2_000, false), RunVerdict::Unknown);
+    assert_eq!(verdict(1_000, true), RunVerdict::Violation);
+    assert_eq!(verdict(0, true), RunVerdict::Violation);
 }
 
 #[test]
