@@ -3,6 +3,7 @@
 use elara_base::primitives::ids::ClientId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_simulation::world::cluster::Topology;
+use elara_simulation::world::fault::ADMINISTRATORS_MAX;
 use elara_simulation::world::network::fates::{DeliveryPlan, ExplicitFate, LinkEnd, MessageFate};
 use serde_json::{Value, json};
 
@@ -116,13 +117,14 @@ fn read_link_end(json: &Json, context: &Context<'_>) -> Decoded<LinkEnd> {
         return target::read_node(context.cluster())(json).map(LinkEnd::Node);
     };
 
-    // The administrator, an extra client that runs commands and asks for membership changes, has
-    // the number after the last client of the workload.
+    // The administrators, extra clients that run commands and ask for membership changes, follow
+    // those of the workload. How many there are depends on the faults, which a swarm draws later.
     let clients = context.client_count.get();
-    let number = number.parse().ok().filter(|&number| u64::from(number) <= clients);
+    let last = clients + ADMINISTRATORS_MAX as u64 - 1;
+    let number = number.parse().ok().filter(|&number| u64::from(number) <= last);
     number.map(|number| LinkEnd::Client(ClientId(number))).ok_or_else(|| {
         let hint = format!(
-            "clients are counted from \"client 0\" to the administrator, \"client {clients}\"",
+            "clients are counted from \"client 0\", and {clients} to {last} are the administrators",
         );
         Problem::expected(json, "a node or a client of the workload").hint(hint)
     })

@@ -17,15 +17,11 @@ use crate::client::workload::{Repair, WorkloadOptions};
 use crate::steps::plan::Steps;
 use crate::world::assumptions::Assumptions;
 use crate::world::cluster::{KindTolerance, Topology};
-use crate::world::fault::{EventFilter, ScheduledFault, Trigger};
+use crate::world::fault::{ADMINISTRATORS_MAX, EventFilter, ScheduledFault, Trigger};
 use crate::world::nemesis::HealScope;
 use crate::world::nemesis::swarm::Swarm;
 use crate::world::network::endpoints::ClientLocation;
 use crate::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits, NetworkOptions};
-
-/// The maximum number of changes of the members, and of commands of administrators, that have begun
-/// and not yet ended.
-pub const ADMINISTRATORS_MAX: usize = 8;
 
 /// All parameters of a run, except the nodes' code and the checkers.
 #[derive(Clone, Debug)]

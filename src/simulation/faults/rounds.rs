@@ -11,9 +11,8 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::Stage;
 
 use crate::faults::ScheduleIndex;
-use crate::options::ADMINISTRATORS_MAX;
 use crate::outcome::{FaultOrigin, FaultSpan, LeaderSpan};
-use crate::world::fault::ScheduledFault;
+use crate::world::fault::{ADMINISTRATORS_MAX, ScheduledFault};
 use crate::world::nemesis::swarm::{ClusterView, PRESCHEDULED_FAULTS, RoundScheduler};
 use crate::{QueuedEvent, Simulation};
 

@@ -26,6 +26,10 @@ pub use crate::world::fault::traits::{
 pub use crate::world::fault::trigger::{EventFilter, HELLO, Trigger};
 use crate::world::path_pattern::{compile, visible_path};
 
+/// The maximum number of changes of the members, and of commands of administrators, that have begun
+/// and not yet ended.
+pub const ADMINISTRATORS_MAX: usize = 8;
+
 /// One entry of the fault schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScheduledFault {

@@ -17,7 +17,7 @@ use elara_base::trace::{Endpoint, Event, Fact, LossReason};
 pub enum LinkEnd {
     /// A node.
     Node(NodeId),
-    /// A client; the administrator comes after all clients of the workload.
+    /// A client; the administrators come after all clients of the workload.
     Client(ClientId),
 }
 
