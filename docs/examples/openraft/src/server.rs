@@ -120,9 +120,10 @@ impl Server {
             metrics.wait_for(|now| role != Some((now.state, now.current_term))).await
         {
             role = Some((now.state, now.current_term));
-            // openraft allows several leaders in a term, and orders them by their ids.
-            let term = now.current_term * 10 + now.id;
-            if now.state.is_leader() { claims::leads(term) } else { claims::follows(term) }
+            // openraft allows several leaders in a term, and orders them by their ids, as Paxos
+            // does. So report a ballot: 12 is the term 1 of the server with the id 2.
+            let ballot = now.current_term * 10 + now.id;
+            if now.state.is_leader() { claims::leads(ballot) } else { claims::follows(ballot) }
         }
         format!("openraft has stopped: {:?}", metrics.borrow().running_state)
     }

@@ -195,6 +195,7 @@ fn test(nodes: usize, script: impl AsyncFn(Sim) + Send + Sync + 'static) {
     let mut applied = BTreeMap::new();
     elara_tokio::service(start)
         .nodes(nodes)
+        .generation_name("ballot")
         .script("tester", async move |sim| {
             script(sim).await;
             Ok(())

@@ -51,6 +51,7 @@ pub fn cluster() -> Cluster<Server> {
     elara_tokio::service(start)
         .client(&["read", "write"], execute)
         .named("openraft")
+        .generation_name("ballot")
         .nodes(3..=5)
         .survives([Fault::Reconfigure])
         .limit("snapshot-every", 32)
