@@ -56,7 +56,10 @@ impl Renderer<'_> {
         };
 
         let label = printable_line(call.label, TEXT_MAX);
-        let parts = [format!("calls `{label}`"), fate].into_iter().chain(self.give_up_phrase(call));
+        let purpose = self.purpose_phrase(call);
+        let parts = [format!("calls `{label}`{purpose}"), fate]
+            .into_iter()
+            .chain(self.give_up_phrase(call));
         parts.collect::<Vec<_>>().join("; ")
     }
 
@@ -73,7 +76,8 @@ impl Renderer<'_> {
         let caller = self.words.node(call.caller);
         let label = printable_line(call.label, TEXT_MAX);
         let result = printable_line(execution.result, TEXT_MAX);
-        let mut parts = vec![format!("executes {caller}'s `{label}`{age}: {result}")];
+        let purpose = self.purpose_phrase(call);
+        let mut parts = vec![format!("executes {caller}'s `{label}`{purpose}{age}: {result}")];
 
         // The reply no longer matters if the caller had given up before it was sent.
         let is_awaited = call.given_up.is_none_or(|(end, _)| end.number > execution.end.number);
@@ -88,6 +92,17 @@ impl Renderer<'_> {
 
         parts.extend(self.give_up_phrase(call));
         parts.join("; ")
+    }
+
+    /// Names the operation whose handler has made the call, as in ` for c0's write`.
+    fn purpose_phrase(&self, call: &TracedCall<'_>) -> String {
+        let index = self.words.index();
+        let Some(operation) = call.handling.and_then(|request| index.operation(request)) else {
+            return String::new();
+        };
+
+        let client = self.words.client(operation.invoked.client);
+        format!(" for {client}'s {}", operation.invoked.operation.function)
     }
 
     /// Says when the caller has stopped waiting, if it has done so without a reply.

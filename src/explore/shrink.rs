@@ -141,7 +141,7 @@ pub struct Size {
     pub operations: usize,
     /// The number of clients.
     pub clients: u32,
-    /// The number of nodes.
+    /// The number of nodes, without the stores.
     pub nodes: usize,
     /// The virtual time of the run, in nanoseconds.
     pub virtual_ns: u64,
@@ -165,7 +165,7 @@ impl Size {
             steps: scenario.steps.as_ref().map(Vec::len),
             operations: script.map_or_else(|| run.invoked().count(), Vec::len),
             clients: lists::client_count(scenario),
-            nodes: scenario.cluster.size(),
+            nodes: scenario.cluster.size() - scenario.cluster.stores().len(),
             virtual_ns: run.virtual_ns,
             events: run.events,
         }

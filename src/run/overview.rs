@@ -234,6 +234,8 @@ fn waiting_evidence<'a>(
                 let reason = absence.exit_reason().unwrap_or(absence.name());
                 Observation::Remark(Text::from("is still down (").quote(reason).then(")"))
             }
+            // A store only answers calls.
+            (None, _) if overview.cluster.stores().contains(&node) => return None,
             // A healthy server is blocked too, so its waits prove nothing.
             (None, _) if overview.host().is_black_box() => return None,
             (None, Some((_, text))) if !text.is_empty() => Observation::Waits(text.into()),

@@ -18,7 +18,7 @@ use std::time::Duration;
 use elara_base::node::context::{Context, Machine};
 use elara_base::node::note::{CallId, CallStage, Note, NoteKind};
 use elara_base::primitives::digest::Digest;
-use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::primitives::text::Text;
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
@@ -36,6 +36,11 @@ const METHOD_BYTES_MAX: usize = 32;
 /// choice of the calls that an explanation shows.
 const READ_VERBS: [&str; 9] =
     ["get", "head", "list", "read", "load", "scan", "peek", "fetch", "exists"];
+
+tokio::task_local! {
+    /// The client's request that this task handles.
+    pub(crate) static HANDLING: RequestId;
+}
 
 /// The result of a call, without its type, and its text if anybody will read that.
 pub(crate) struct Outcome {
@@ -98,6 +103,7 @@ impl Call {
             object: Digest::of(&(self.store, object)),
             folder: Digest::of(&(self.store, folder)),
             is_read: READ_VERBS.iter().any(|verb| self.method().starts_with(verb)),
+            handling: HANDLING.try_with(|request| *request).ok(),
         }
     }
 

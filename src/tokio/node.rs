@@ -34,6 +34,7 @@ use elara_tcp::address::IpHost;
 use elara_tcp::orphan::OrphanedConnection;
 use tokio::task::spawn_local;
 
+use crate::call::HANDLING;
 use crate::cancellation::Cancellations;
 use crate::confinement::{complaint, confined};
 use crate::host::{Execute, HostContext, Main, StateSlot};
@@ -137,7 +138,7 @@ impl AsyncNode {
                 let last_error = Rc::clone(&last_error);
                 let cancellations = cancellations.clone();
                 spawn_local(async move {
-                    let reply = cancellations.watch(id, reply).await;
+                    let reply = cancellations.watch(id, HANDLING.scope(id, reply)).await;
                     last_error.set(match reply {
                         Reply::Unknown(error) | Reply::Refused(error) => Some(error),
                         _ => None,

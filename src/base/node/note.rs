@@ -2,7 +2,7 @@
 
 use crate::history::Value;
 use crate::node::state::ShownState;
-use crate::primitives::ids::{ClientId, NodeId};
+use crate::primitives::ids::{ClientId, NodeId, RequestId};
 use crate::primitives::text::Text;
 
 /// A note. A string converts into a note: `ctx.note(|| format!("follows {leader}"))`.
@@ -81,6 +81,8 @@ pub enum CallStage {
         folder: u64,
         /// Whether its label suggests that it changes nothing.
         is_read: bool,
+        /// The client's request whose handler makes the call; `None` in any other task.
+        handling: Option<RequestId>,
     },
     /// The store has run it, and sends the reply in the next event.
     Executed,

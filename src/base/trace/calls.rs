@@ -4,7 +4,7 @@
 //! the next event, and the message's delivery or loss has that event as its cause.
 
 use crate::node::note::{CallId, CallStage, NoteKind};
-use crate::primitives::ids::NodeId;
+use crate::primitives::ids::{NodeId, RequestId};
 use crate::primitives::sorted::SortedMap;
 use crate::trace::{Event, Fact};
 
@@ -21,6 +21,8 @@ pub struct TracedCall<'a> {
     pub folder: u64,
     /// Whether its label suggests that it changes nothing.
     pub is_read: bool,
+    /// The client's request whose handler has made it; `None` if another task has.
+    pub handling: Option<RequestId>,
     /// The caller's note that it begins.
     pub begin: &'a Event,
     /// Its request.
@@ -90,7 +92,7 @@ impl<'a> TracedCall<'a> {
                 events.get(position + 1).filter(|next| matches!(next.fact, Fact::Sent { .. }));
             let message = next.map(|sent| TracedMessage { sent, end: None });
             match (stage, message, by_id.get(&id).copied()) {
-                (CallStage::Sent { object, folder, is_read }, Some(request), _) => {
+                (CallStage::Sent { object, folder, is_read, handling }, Some(request), _) => {
                     by_id.insert(id, calls.len());
                     by_sending.insert(request.sent.number, calls.len());
                     calls.push(Self {
@@ -99,6 +101,7 @@ impl<'a> TracedCall<'a> {
                         object,
                         folder,
                         is_read,
+                        handling,
                         begin: event,
                         request,
                         execution: None,

@@ -36,6 +36,11 @@ pub(super) fn describe_fault(
             // A flapping partition ends in a comma, which must go if no duration follows.
             text.trim_end_matches(',').to_owned()
         }
+        ConcreteFault::Link(LinkFault { from: from @ Target::List(_), to, change, .. })
+            if from == to =>
+        {
+            format!("the links between {} {}{lasts}", name(from), link_effect(change))
+        }
         ConcreteFault::Link(LinkFault { from, to, both_ways, change }) => {
             let from = name(from);
             let to = name(to);

@@ -15,7 +15,7 @@ use elara_base::trace::{Event, Fact};
 use elara_checkers::Severity;
 use elara_run::report::ViolationReport;
 
-use crate::Relevance::{Context, Linked};
+use crate::Relevance::{Context, Essential, Linked};
 use crate::selection::Selection;
 
 /// A run with no more calls than this shows them all, and likewise for its changes.
@@ -24,6 +24,8 @@ const FEW_CALLS: usize = 10;
 const CALLS_MAX: usize = 16;
 /// An operation with no more calls than this shows them all, and a failed node this many.
 const LAST_CALLS: usize = 3;
+/// The number of calls that are shown of a handler that has failed or has given a wrong answer.
+const HANDLER_CALLS: usize = 6;
 /// The numbers of changes of its object that are shown before and after a call.
 const CHANGES_BEFORE: usize = 3;
 const CHANGES_AFTER: usize = 2;
@@ -40,6 +42,16 @@ impl<'a> Selection<'a> {
         all.sort_by_key(|call| call.main_event(self.last).number);
 
         let mut decisive = self.replace_messages_by_calls();
+        if violation.severity() > Severity::WrongAnswer {
+            let last_calls = self.last_calls_of_failed_nodes(violation, &all);
+
+            // The last reply has probably woken the handler that has failed.
+            let request = last_calls.first().and_then(|call| call.handling);
+            if let Some(operation) = request.and_then(|request| self.index.operation(request)) {
+                self.pick([operation.begin], Essential);
+            }
+            decisive.extend(last_calls);
+        }
         if all.len() <= FEW_CALLS {
             return self.pick(self.main_events(&all), Linked);
         }
@@ -58,10 +70,10 @@ impl<'a> Selection<'a> {
         // Those of the proof come first.
         operations.sort_by_key(|operation| self.events[&operation.begin.number].1);
         for operation in operations {
-            decisive.extend(self.calls_of_operation(operation, &all));
-        }
-        if violation.severity() > Severity::WrongAnswer {
-            decisive.extend(self.last_calls_of_failed_nodes(violation, &all));
+            decisive.extend(self.calls_during(operation, &all));
+            if self.events[&operation.begin.number].1 == Essential {
+                decisive.extend(calls_of_handler(operation, &all));
+            }
         }
 
         // The decisive changes, the histories of their objects, and then the same for the reads.
@@ -100,9 +112,9 @@ impl<'a> Selection<'a> {
         calls
     }
 
-    /// The calls that a node has made while it handled an operation. If they are many, background
-    /// tasks have made most of them, so only the last change and the last reply count.
-    fn calls_of_operation(&self, operation: &TracedOperation<'_>, all: &Calls<'a>) -> Calls<'a> {
+    /// The calls that a node has made while it handled an operation, except those of other
+    /// handlers. If they are many, only the last change and the last reply count.
+    fn calls_during(&self, operation: &TracedOperation<'_>, all: &Calls<'a>) -> Calls<'a> {
         let Some(arrival) = self.index.arrivals(operation.invoked.request).pop() else {
             return Vec::new();
         };
@@ -113,6 +125,7 @@ impl<'a> Selection<'a> {
         let mut calls = all.clone();
         calls.retain(|call| {
             Some(call.caller) == arrival.node
+                && call.handling.is_none_or(|request| request == operation.invoked.request)
                 && (arrival.number..until).contains(&call.begin.number)
         });
         if calls.len() <= LAST_CALLS {
@@ -165,6 +178,20 @@ impl<'a> Selection<'a> {
         calls.truncate(LAST_CALLS);
         calls
     }
+}
+
+/// The first and the last call with each label that an operation's handler has made. A handler that
+/// reads something twice may get two versions, or act on an old one.
+fn calls_of_handler<'a>(operation: &TracedOperation<'_>, all: &Calls<'a>) -> Calls<'a> {
+    let mut own = all.clone();
+    own.retain(|call| call.handling == Some(operation.invoked.request));
+
+    let is_first_or_last = |&(position, call): &(usize, &&TracedCall<'_>)| {
+        let is_other = |other: &&TracedCall<'_>| other.label != call.label;
+        own[..position].iter().all(is_other) || own[position + 1..].iter().all(is_other)
+    };
+    let ends = own.iter().enumerate().filter(is_first_or_last);
+    ends.map(|(_, call)| *call).take(HANDLER_CALLS).collect()
 }
 
 /// The nearest other changes of the object of `call`, or of the objects that it lists. `all` is in

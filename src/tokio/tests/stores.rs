@@ -275,7 +275,47 @@ fn invariants_read_the_store_and_the_failure_is_told_in_calls() {
     let message = violation_message(&cluster);
     let steps = message.lines().filter(|line| line.starts_with(char::is_numeric));
     let steps: Vec<String> = steps.map(|step| step.replace("; ", ";\n   ")).collect();
-    expect![""].assert_eq(&steps.join("\n"));
+    expect![[r"
+        1. 23 ms: s3 executes n1's `read list`: [].
+        2. 25 ms: s3 executes n1's `push list 7`: ();
+           the reply is lost;
+           n1 gets a timeout after 1 s.
+        3. 1.025 s: s3 receives the call `push list 7` from n1;
+           when s3 has handled that, `pushed-once` is false.
+        4. 1.025 s: s3 executes n1's `push list 7`: ()."]]
+    .assert_eq(&steps.join("\n"));
+}
+
+#[test]
+fn a_handler_that_panics_shows_its_first_and_its_last_read() {
+    let read = r#"{"client": 0, "at": "10ms", "do": "read", "key": 0}"#;
+    let write = r#"{"client": 1, "at": "20ms", "do": "write", "key": 0, "value": 7}"#;
+    let cluster = with_list(async |_| Ok(()))
+        .client(&["read", "write"], async |node, operation| -> io::Result<Value> {
+            let list = node.host().remote("s3");
+            if !operation.is_read() {
+                push(&list, 7).await?;
+                return Ok(Value::Nil);
+            }
+
+            let before = items(&list).await?;
+            for _ in 0..12 {
+                list.call("peek other", async |_| ()).await?;
+            }
+            assert!(items(&list).await? == before, "the list has changed");
+            Ok(Value::Nil)
+        })
+        .set("nemesis=[]")
+        .set("network.delay=1ms")
+        .set(format!("workload.script=[{read}, {write}]"));
+
+    let parts = [
+        "c0 reads key 0",
+        "`read list` for c0's read: [].",
+        "`push list 7` for c1's write",
+        "`read list` for c0's read: [7].",
+    ];
+    expect_violation(&cluster, "panic", &parts);
 }
 
 #[test]
