@@ -126,6 +126,9 @@ struct Run<'a> {
     readings: Cell<(u64, u32)>,
     /// The time for which each node has blocked or spun. Its clocks are ahead by that much.
     waited: RefCell<SortedMap<NodeId, Duration>>,
+    /// The length of a skipped wait whose caller checks that it is over. Only the next reading of a
+    /// clock is ahead by that much, so that no timer fires early.
+    skipped: Cell<Duration>,
     escapes: RefCell<Vec<EscapeSite>>,
     /// Set within [`confined`].
     runtime: Cell<Option<Runtime>>,
@@ -189,6 +192,7 @@ fn on_thread(seed: u64, fixtures: &[PathBuf], watch: &Watch, run: impl FnOnce())
         has_drawn: Cell::default(),
         readings: Cell::default(),
         waited: RefCell::default(),
+        skipped: Cell::default(),
         escapes: RefCell::default(),
         runtime: Cell::default(),
         refused: RefCell::default(),
@@ -326,6 +330,7 @@ impl Run<'_> {
         let node = self.node();
         let (clock, now) = self.turns.clock_of(node);
         let waited = self.waited.borrow().get(&node).copied().unwrap_or_default();
+        let waited = waited + self.skipped.take();
         let wall = (EPOCH + clock.wall(now).time.as_nanos()).max(0) as u64;
         Clocks {
             monotonic: UPTIME + clock.local(now).since(LocalTime::ZERO) + waited,

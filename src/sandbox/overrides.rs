@@ -18,7 +18,7 @@ use std::ffi::{CStr, OsStr};
 use std::hash::RandomState;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicPtr, Ordering};
+use std::sync::atomic::{AtomicPtr, AtomicU32, Ordering};
 use std::time::Duration;
 use std::{mem, ptr, slice};
 
@@ -345,6 +345,13 @@ unsafe fn futex(
     in_turn(|run| {
         let length = length_of_wait(run, time, clock);
         if run.skips_wait(length) {
+            // SAFETY: the word of a futex is an aligned atomic, which lives while it is waited for.
+            let value = unsafe { AtomicU32::from_ptr(word.cast_mut()) }.load(Ordering::Relaxed);
+            // `parking_lot` gives a length, where the standard library gives a deadline. Unless it
+            // was woken, it then reads its clock, and waits again for the rest.
+            if clock.is_none() && value == expected as u32 {
+                run.skipped.set(length);
+            }
             return fail_with_errno(libc::ETIMEDOUT).into();
         }
 

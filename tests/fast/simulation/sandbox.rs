@@ -16,6 +16,7 @@ use std::{fs, thread};
 
 use elara::prelude::*;
 use elara::run::{RunOptions, run_on};
+use elara_sandbox::{Runtime, confined};
 use rand::TryRng;
 use rand::rngs::SysRng;
 use support::{failure_alone, failure_of};
@@ -128,6 +129,22 @@ fn a_node_that_waits_for_its_clock_goes_on() {
         }
     });
     cluster.set("nemesis=[]").expect_ok(1..=2);
+}
+
+#[test]
+fn an_idle_runtime_that_sleeps_in_parking_lot_returns_at_once_and_no_time_passes() {
+    let sleep = |_: &mut Machine<'_>| {
+        let start = Instant::now();
+        let lock = parking_lot::Mutex::new(());
+        let idle = Runtime { is_parking: || true, end_turn: |_| () };
+        let (result, _) =
+            confined(idle, || parking_lot::Condvar::new().wait_for(&mut lock.lock(), TICK));
+
+        assert!(result.timed_out());
+        assert_eq!(start.elapsed(), Duration::ZERO);
+        0
+    };
+    tickers(move || sleep).expect_ok(1..=1);
 }
 
 #[test]
