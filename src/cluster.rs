@@ -60,6 +60,17 @@ const DEFAULT_FAULTS: [Fault; 3] = [Fault::Partition, Fault::Link, Fault::Pause]
 ///     .always("at-least-own-id", |nodes| nodes.with_ids().all(|(id, node)| node.highest >= id))
 ///     .expect_ok(1..=20);
 /// ```
+///
+/// An invariant that returns nothing would always hold, so this does not compile:
+///
+/// ```compile_fail,E0277
+/// # use elara::prelude::*;
+/// # fn check<N: Node>(cluster: Cluster<N>) -> Cluster<N> {
+/// cluster.always("one-is-up", |nodes| {
+///     nodes.iter().next().is_some();
+/// })
+/// # }
+/// ```
 #[must_use = "a cluster tests nothing until it is run, for example by `expect_ok`"]
 pub struct Cluster<N: Node> {
     definition: Definition,
