@@ -32,6 +32,11 @@ const USUAL_TIMES: NodeTimes = NodeTimes {
 const TIMEOUT_TICKS_MIN: u32 = 8;
 const TIMEOUT_TICKS_MAX: u32 = 20;
 
+/// The timeout is at most this long, unless the faults would then end before the shortest timer has
+/// fired a few times. Beyond [`PERIOD_MAX`], the clients would pause longer than a scenario allows.
+const USUAL_TIMEOUT_MAX: Duration = Duration::from_secs(200);
+const PERIOD_MAX: Duration = Duration::from_secs(2 * 3_600);
+
 /// The number of actions in the run that measures the timers under load.
 const MEASURED_ACTIONS: usize = 16;
 
@@ -46,6 +51,8 @@ const RECOVERY_WAITS: u32 = 3;
 
 /// If the first update succeeds after more timeouts than this, the timeout was guessed too short.
 const FIRST_UPDATE_TIMEOUTS_MAX: u32 = 4;
+/// The run that tests the guess waits at least this long for that update.
+const FIRST_UPDATE_WAIT: Duration = Duration::from_secs(600);
 
 /// The default scenario of a user's Rust nodes, with the changes that their builder states.
 ///
@@ -70,7 +77,7 @@ pub fn default_scenario(system: &dyn System) -> Result<Scenario, ScenarioError> 
     let mut calm = keys_for(system, times);
     calm["nemesis"] = json!([]);
     calm["network"]["loss"] = 0.into();
-    calm["duration"] = "10m".into();
+    calm["duration"] = duration_text(FIRST_UPDATE_WAIT.max(timeout_of(times) * 2)).into();
     let calm = parse(system, calm, &changes_of_nodes(changes))?;
     if let Some(first_update) = measuring_run(system, &calm, Simulation::measure_first_update)
         && first_update > timeout_of(times) * FIRST_UPDATE_TIMEOUTS_MAX
@@ -200,7 +207,8 @@ fn timeout_of(times: NodeTimes) -> Duration {
     let NodeTimes { shortest_timer, longest_timer, first_reaction, .. } = times;
     let bounded =
         longest_timer.clamp(shortest_timer * TIMEOUT_TICKS_MIN, shortest_timer * TIMEOUT_TICKS_MAX);
-    rounded(bounded.max(first_reaction)).clamp(Duration::from_micros(100), Duration::from_secs(200))
+    let longest = USUAL_TIMEOUT_MAX.max(rounded(shortest_timer.min(PERIOD_MAX) / 2));
+    rounded(bounded.max(first_reaction)).clamp(Duration::from_micros(100), longest)
 }
 
 /// The nearest of 1, 2 and 4 times a power of ten. A small edit of a timeout then rarely changes
@@ -230,6 +238,7 @@ mod tests {
             (1, 1, 230, 200),
             (100, 3_600_000, 0, 2_000),
             (2_000, 15_000, 11_000, 20_000),
+            (3_600_000, 3_600_000, 3_600_000, 2_000_000),
         ] {
             let times = NodeTimes {
                 shortest_timer: millis(shortest),

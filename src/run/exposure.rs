@@ -92,6 +92,9 @@ pub struct Exposure {
     /// How often each kind of timer of a user's Rust nodes has fired.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub timers: BTreeMap<String, u64>,
+    /// How many of these firings came before the recovery phase.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub timers_before_recovery: u64,
     /// The number of runs that have judged each `always` and `eventually`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub invariants: BTreeMap<String, u64>,
@@ -183,6 +186,9 @@ impl Exposure {
         let mut exposure = Self {
             faults,
             searches,
+            timers_before_recovery: outcome
+                .timers_before_recovery
+                .unwrap_or_else(|| timers.values().sum()),
             timers,
             messages,
             actions,
@@ -310,6 +316,7 @@ impl Exposure {
         }
         self.has_no_clients |= other.has_no_clients;
         self.unknown_runs += other.unknown_runs;
+        self.timers_before_recovery += other.timers_before_recovery;
         self.steps += other.steps;
         self.operations_in_faults += other.operations_in_faults;
         self.lossy_power_failures += other.lossy_power_failures;
@@ -465,6 +472,10 @@ impl Exposure {
         let has_faults = self.faults.values().any(|count| *count > 0);
         if has_faults && !self.has_no_clients && self.operations_in_faults == 0 {
             missing.push("no operation during a fault".to_owned());
+        }
+        let has_timers = self.timers.values().any(|count| *count > 0);
+        if has_faults && has_timers && self.timers_before_recovery == 0 {
+            missing.push("no timer until the faults had ended".to_owned());
         }
         if self.lacks_losses() {
             missing.push("no loss of unsynced data".to_owned());

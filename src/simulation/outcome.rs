@@ -30,6 +30,8 @@ pub struct Outcome {
     pub message_counts: Vec<(&'static str, u64)>,
     /// The kinds of timers that a user's Rust nodes have set, and how often each has fired.
     pub timer_counts: Vec<(&'static str, u64)>,
+    /// The sum of these firings when the recovery phase began, if it has.
+    pub timers_before_recovery: Option<u64>,
     /// Their timers that are overdue at the end, or whose kind has never fired; the earliest first.
     pub pending_timers: Vec<PendingTimer>,
     /// The violations in the order in which they were found, each with its property.

@@ -116,6 +116,9 @@ impl Simulation {
     /// Ends the load and the faults, and begins to test whether the system works again.
     pub(super) fn begin_recovery(&mut self) {
         self.cause = self.record(NO_CAUSE, None, Fact::PhaseBegan(Stage::Recovery));
+        let firings = self.host.timer_counts().iter().map(|(_, count)| count).sum();
+        self.observer.outcome.timers_before_recovery = Some(firings);
+
         self.end_schedules();
         for slot in self.clients.iter_mut() {
             slot.client.begin_recovery(self.options.recovery);

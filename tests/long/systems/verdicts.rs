@@ -589,6 +589,55 @@ fn a_watchdog_is_not_taken_for_a_repair_and_a_timer_may_last_a_month() {
     Cluster::of(1, move |_| Sleeper(month)).always("true", |_| true).expect_ok(1..=4);
 }
 
+/// Asks the other nodes once in each period, and never again if an answer is lost.
+#[derive(Debug)]
+struct Poller {
+    period: Duration,
+    answers: u64,
+}
+
+#[derive(Clone, Debug, Hash)]
+enum Poll {
+    Ask,
+    Answer,
+}
+
+impl Node for Poller {
+    type Message = Poll;
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer((), self.period);
+    }
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        ctx.broadcast(&Poll::Ask);
+    }
+
+    fn on_message(&mut self, from: NodeId, message: Poll, ctx: &mut Context<'_, Self>) {
+        match message {
+            Poll::Ask => ctx.send(from, Poll::Answer),
+            Poll::Answer => {
+                self.answers += 1;
+                ctx.set_timer((), self.period);
+            }
+        }
+    }
+}
+
+#[test]
+fn faults_meet_nodes_that_act_once_an_hour_or_the_summary_says_that_they_have_not() {
+    let pollers = |hours: u64| {
+        let period = Duration::from_secs(hours * 3_600);
+        Cluster::of(2, move |_| Poller { period, answers: 0 }).grows("answers", |node| node.answers)
+    };
+    assert_says(&failure_of(|| pollers(1).expect_ok(1..=64)), "`answers` has not grown");
+
+    let daily = pollers(24);
+    let tested = summary(&daily, &daily.scenario(), 16);
+    assert_says(&tested, "no timer until the faults had ended");
+}
+
 /// Sets one timer.
 #[derive(Debug)]
 struct Sleeper(Duration);
