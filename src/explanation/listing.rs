@@ -93,7 +93,10 @@ pub(crate) fn list_inputs(
         let sentence = step.sentence();
         step.events.is_empty() && steps.iter().any(|listed| listed.effects.contains(&sentence))
     };
-    later.steps.extend(selected.into_iter().filter(|step| is_later(step) && !is_listed(step)));
+    for mut step in selected.into_iter().filter(|step| is_later(step) && !is_listed(step)) {
+        timed::add_changes_of_action(&mut step, renderer);
+        later.steps.push(step);
+    }
     step::sort(&mut later.steps);
 
     steps.extend(later.steps);
@@ -433,6 +436,11 @@ const fn is_main_event(step: &Step, event: &Event) -> bool {
     }
 }
 
+/// Whether an event delivers a message that a node has sent to itself.
+fn is_from_itself(event: &Event) -> bool {
+    matches!(event.fact, Fact::Delivered { from, .. } if event.node == Some(NodeId(from.0)))
+}
+
 fn is_invocation(event: &Event) -> bool {
     matches!(&event.fact, Fact::History(line) if line.phase == Phase::Invoke)
 }
@@ -447,7 +455,7 @@ fn is_notable(event: &Event, shows_state: bool) -> bool {
         }
         Fact::DiskLost { lost, torn, changes, .. } => lost + torn + changes > 0,
         // A message to oneself needs no step, but explains the changes of the step that sent it.
-        Fact::Delivered { from, .. } => event.node == Some(NodeId(from.0)),
+        Fact::Delivered { .. } => is_from_itself(event),
         Fact::Stopped(stop) => matches!(stop, Stop::Exit(_)),
         Fact::Claimed(Claim::Role { role: Role::Leader, .. }) => true,
         Fact::Claimed(Claim::Durable { .. } | Claim::Gauge { .. }) => false,

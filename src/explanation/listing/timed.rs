@@ -8,14 +8,16 @@
 //! Such a run repeats itself. So the first input of each kind stands for the later ones, until
 //! something happens that may change their meaning, such as a fault.
 
+use std::ops::RangeInclusive;
+
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact, Milestone, Stage};
+use elara_base::trace::{Event, Fact, FaultKind, Milestone, Stage};
 use elara_base::words::{format_duration, with_thousands_separators};
 use elara_run::report::ViolationReport;
 
-use crate::listing::{ListedSteps, describe_effects};
+use crate::listing::{ListedSteps, describe_effects, is_from_itself};
 use crate::render::Renderer;
 use crate::selection::{Selection, decisive_event, is_election};
 use crate::step::{ExplanationStep, StepSource};
@@ -76,6 +78,7 @@ pub(super) fn inputs(
         .filter_map(|event| Some((event, kind_of(event, renderer)?)))
         .collect();
     drop_silent_ticks(&mut inputs, &sending_inputs, renderer);
+    inputs.retain(|&input| !is_from_itself(input.0) || has_changed_state(input, renderer));
 
     let numbers = |is_wanted: fn(&Event) -> bool| -> Vec<u64> {
         events.iter().filter(|event| is_wanted(event)).map(|event| event.number).collect()
@@ -108,7 +111,50 @@ pub(super) fn inputs(
     let mut steps: Vec<_> = groups.iter().map(|group| step(group, &shown, renderer)).collect();
     // The receivers of a broadcast often do the same.
     steps.dedup_by(|next, step| step.try_merge(next, renderer.words));
+    if !violation.property.is_liveness() {
+        steps.extend(late_work(start..=end, renderer));
+    }
     ListedSteps { steps, other_inputs }
+}
+
+/// Describes the work that a node has deferred during these events, and that runs only after them.
+fn late_work(period: RangeInclusive<u64>, renderer: &Renderer<'_>) -> Vec<ExplanationStep> {
+    let index = renderer.words.index();
+    let is_late = |work: &&Event| work.fact.is_deferred_work() && period.contains(&work.cause);
+
+    let mut steps = Vec::new();
+    for work in index.after(*period.end()).iter().filter(is_late) {
+        // Work that was deferred at the time of the violation cannot have run before it.
+        let deferral = index.event(work.cause).filter(|deferral| deferral.at < renderer.end);
+        let Some(deferral) = deferral else { continue };
+
+        let subject = renderer.sentence(work).subject;
+        let delay = format_duration(work.at.since(deferral.at));
+        let action = format!("{subject} is delayed by {delay}");
+        let step = ExplanationStep::listed(deferral.at, StepSource::Event, action, Vec::new());
+        steps.push(ExplanationStep { node: work.node, ..step });
+    }
+    steps
+}
+
+/// If a selected step is an action of the scenario, adds the fields that it has changed.
+pub(super) fn add_changes_of_action(step: &mut ExplanationStep, renderer: &Renderer<'_>) {
+    // A checker's step about the same event follows the step of the action.
+    if step.source != StepSource::Event {
+        return;
+    }
+
+    let Some(&number) = step.events.first() else { return };
+    let Some(Fact::FaultBegan { index, kind: FaultKind::Action }) =
+        renderer.words.index().event(number).map(|event| &event.fact)
+    else {
+        return;
+    };
+
+    let span = renderer.run.overview.faults.iter().find(|span| span.index == *index);
+    let node = span.and_then(|span| span.nodes.first());
+    let changes = node.and_then(|node| renderer.state_changes(*node, number..number + 1));
+    step.effects.extend(changes.unwrap_or_default());
 }
 
 fn has_changed_state((input, kind): (&Event, InputKind<'_>), renderer: &Renderer<'_>) -> bool {
@@ -137,12 +183,14 @@ fn drop_silent_ticks(
     });
 }
 
-/// The kind of an event, if it is a message between nodes, a timer, or an action of the load.
+/// The kind of an event, if it is a message of a node, a timer, or an action of the load.
 fn kind_of<'a>(event: &Event, renderer: &Renderer<'a>) -> Option<InputKind<'a>> {
     let node = event.node?;
     let plain = InputKind { node, peer: None, name: "", is_lost: false };
     match event.fact {
-        Fact::Delivered { from, kind, .. } if renderer.is_between_nodes(event) => {
+        Fact::Delivered { from, kind, .. }
+            if renderer.is_between_nodes(event) || is_from_itself(event) =>
+        {
             Some(InputKind { peer: Some(from.0), name: kind, ..plain })
         }
         Fact::Lost { to, kind, .. } if renderer.is_between_nodes(event) => {

@@ -6,7 +6,7 @@ use elara::explore::{Seeds, SweepOptions, sweep};
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use elara::testing::{expect_fixed, expect_ok_on};
-use elara_explanation::Explanation;
+use elara_explanation::{Explanation, ExplanationStep};
 use elara_report::scene::Scene;
 use support::{failure_of, saved_file};
 
@@ -764,6 +764,49 @@ fn a_failure_states_its_settings_and_its_overdue_timer() {
     assert!(!message.contains("audit"), "{message}");
     assert_says(&message, "n1's timer Expire has been due since 500 ms");
     assert!(!message.contains("made harsher: workload"), "{message}");
+}
+
+/// Counts an action three times: at once, in a message to itself, and in deferred work.
+#[derive(Debug, Default)]
+struct Tally {
+    taken: u64,
+    noted: u64,
+    applied: u64,
+}
+
+impl Node for Tally {
+    type Message = ();
+    type Timer = ();
+
+    fn on_message(&mut self, _: NodeId, (): (), ctx: &mut Context<'_, Self>) {
+        self.noted += 1;
+        ctx.defer(());
+    }
+
+    fn on_timer(&mut self, (): (), _: &mut Context<'_, Self>) {
+        self.applied = self.noted;
+    }
+}
+
+#[test]
+fn a_timed_failure_shows_actions_messages_to_oneself_and_late_work() {
+    let take = |node: &mut Tally, (): (), ctx: &mut Context<'_, Tally>| {
+        node.taken += 1;
+        ctx.send(ctx.id(), ());
+    };
+    let nodes = Nodes::new("node", 1, |_| Tally::default()).action(|_, _| (), take);
+    let cluster = Cluster::new("tally", nodes)
+        .always("keeps-up", |nodes| nodes.iter().all(|node| node.taken <= node.applied + 1));
+    let json = r#"{ "elara": 1, "name": "late", "duration": "1s", "network": { "delay": "100ms" },
+        "faults": [{ "at": "1ms", "action": "any" }, { "at": "2ms", "action": "any" }] }"#;
+    let scenario = elara::scenario::parse(&cluster, json).unwrap();
+    let run = run_on(&cluster, &scenario, &RunOptions::default().explained()).unwrap();
+
+    let steps = Explanation::of_first(&scenario, &run).unwrap().steps;
+    let text = steps.iter().map(ExplanationStep::sentence).collect::<Vec<_>>().join("\n");
+    assert_says(&text, "taken: 0 -> 1");
+    assert_says(&text, "noted: 0 -> 1");
+    assert_says(&text, "n1's deferred work is delayed by ");
 }
 
 /// The first node announces each new count once.
