@@ -50,7 +50,7 @@ pub static BROADCAST: Workload = Workload {
     ..G_SET
 };
 
-static ADD: Function = Function {
+pub(crate) static ADD: Function = Function {
     aliases: &["add-element"],
     result: ValueShape::Acknowledgement,
     request: &["element"],

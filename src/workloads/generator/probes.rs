@@ -7,6 +7,7 @@ use elara_base::history::{FunctionName, Operation};
 use elara_base::primitives::random::Stream;
 
 use crate::generator::{Choices, Mix, OperationGenerator};
+use crate::set;
 
 /// An update that must succeed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +46,9 @@ impl Mix {
     /// Makes this client's unique numbers greater than `highest`, and than the values of keys that
     /// retire. All clients of a run must get the same call, so that their numbers stay disjoint.
     pub fn skip_values(&mut self, highest: u32) {
-        self.next_unique += i64::from(highest).max(self.plan.chooser.value_max() as i64);
+        // The element of a set is one less than its unique number.
+        let highest = i64::from(highest) + i64::from(self.draws(set::ADD.name.into()));
+        self.next_unique += highest.max(self.plan.chooser.value_max() as i64);
     }
 
     /// The next attempt of a probe.

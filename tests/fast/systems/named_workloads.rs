@@ -6,6 +6,7 @@ use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use serde_json::json;
 use support::clusters::Described;
 
+use elara_base::history::Phase;
 use elara_base::node::Message;
 use elara_base::system::Description;
 use elara_scenario::ScenarioFile;
@@ -69,7 +70,8 @@ fn run_with(node: Store, workload: &str, change: &str) -> RunReport {
     });
 
     let scenario = elara::scenario::parse(&system, &scenario.to_string()).unwrap();
-    run_on(&system, &scenario.set(change).unwrap(), &RunOptions::default()).unwrap()
+    let options = RunOptions { keep_history: true, ..RunOptions::default() };
+    run_on(&system, &scenario.set(change).unwrap(), &options).unwrap()
 }
 
 fn violated(run: &RunReport) -> Vec<&str> {
@@ -93,6 +95,16 @@ fn final_reads_are_repeated_until_they_are_complete_or_the_time_is_up() {
     // The job of the probe takes as long again.
     assert_eq!([&prompt, &slow].map(|run| run.virtual_ns / 1_000_000_000), [3, 14]);
     assert!(late.violations[0].message.contains("s after the faults, nor is any"), "{late}");
+}
+
+#[test]
+fn a_probe_adds_no_element_that_the_script_has_added() {
+    let add = r#"workload.script=[{ "client": 0, "at": "0s", "do": "add", "value": 37 }]"#;
+    let run = run("set", 0, add);
+
+    let invoked = run.recording.history.iter().filter(|event| event.phase == Phase::Invoke);
+    let added: Vec<_> = invoked.filter_map(|event| event.operation.value.as_int()).collect();
+    assert!(added.len() > 1 && !added[1..].contains(&37), "{added:?}");
 }
 
 #[test]
