@@ -39,14 +39,18 @@ pub fn own_frames(backtrace: &str) -> Vec<String> {
     frames.into_iter().take(FRAMES_MAX).map(line_of).collect()
 }
 
-/// The functions of the [`own_frames`]. A closure counts as the function that contains it.
+/// The functions of the [`own_frames`]. A closure counts as the function that contains it. A build
+/// with only line tables does not name that function, so the source location stands for it.
 #[must_use]
 pub fn own_functions(backtrace: &str) -> Vec<&str> {
-    let frames = frames_of_node(backtrace).into_iter();
-    let mut functions: Vec<_> = frames
-        .map(|(function, _)| function.split("::{").next().unwrap_or(function))
-        .filter(|function| !function.starts_with('{'))
-        .collect();
+    let mut functions = Vec::new();
+    for (function, location) in frames_of_node(backtrace) {
+        if function.starts_with('{') {
+            functions.extend(location.map(without_registry));
+        } else {
+            functions.extend(function.split("::{").next());
+        }
+    }
     functions.dedup();
     functions
 }
@@ -102,11 +106,14 @@ fn is_own((function, location): Frame<'_>) -> bool {
 /// Formats a frame as `src/raft.rs:10:5 in raft::step`.
 fn line_of((function, location): Frame<'_>) -> String {
     let Some(location) = location else { return function.to_owned() };
+    format!("{} in {function}", without_registry(location))
+}
 
-    // A location in a published crate is shown from the crate's name and version on.
+/// A location in a published crate is shown from the crate's name and version on.
+fn without_registry(location: &str) -> &str {
     let published =
         location.split_once("/registry/src/").and_then(|(_, rest)| rest.split_once('/'));
-    format!("{} in {function}", published.map_or(location, |(_, rest)| rest))
+    published.map_or(location, |(_, rest)| rest)
 }
 
 #[cfg(test)]
@@ -138,5 +145,14 @@ mod tests {
                 "redb-3.0.0/src/db.rs:9:1 in commit"
             ]
         );
+    }
+
+    #[test]
+    fn a_closure_without_the_name_of_its_function_is_named_by_its_location() {
+        let backtrace = "   0: store::compact::{{closure}}
+   1: {async_closure#0}
+             at ./tests/store.rs:7:5
+";
+        assert_eq!(own_functions(backtrace), ["store::compact", "./tests/store.rs:7:5"]);
     }
 }
