@@ -224,7 +224,11 @@ pub fn check_without_actions(system: &dyn System, scenario: &Scenario) -> Result
 /// Prints a summary of a test that has passed `runs` runs. The test harness shows it with
 /// `--nocapture`.
 pub fn print_summary(name: &str, runs: u64, exposure: &Exposure, not_tested: &[String]) {
-    let mut lines = vec![format!("{name}: {} ok", count_of(runs, "run"))];
+    let unknown = match exposure.unknown_runs {
+        0 => String::new(),
+        runs => format!(", and {runs} unknown by chance"),
+    };
+    let mut lines = vec![format!("{name}: {} ok{unknown}", count_of(runs, "run"))];
     for (label, text) in exposure.summary(not_tested) {
         lines.push(format!("  {label:<11} {text}"));
     }

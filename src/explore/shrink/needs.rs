@@ -43,7 +43,7 @@ impl Needs<'_> {
                     OptionKind::Choice(words) => {
                         words.iter().map(|word| OptionValue::Word(word)).collect()
                     }
-                    OptionKind::Limit(max) => vec![OptionValue::Count(max)],
+                    OptionKind::Limit(max) => vec![OptionValue::Count(1), OptionValue::Count(max)],
                     _ => continue,
                 };
 
