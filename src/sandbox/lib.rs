@@ -126,6 +126,10 @@ struct Run<'a> {
     readings: Cell<(u64, u32)>,
     /// The time for which each node has blocked or spun. Its clocks are ahead by that much.
     waited: RefCell<SortedMap<NodeId, Duration>>,
+    /// The number of a turn in which no node acts, such as a destructor, and the time for which it
+    /// has blocked or spun. Such turns are more frequent when a run is explained, so only their own
+    /// clocks are ahead.
+    waited_in_turn: Cell<(u64, Duration)>,
     /// The length of a skipped wait whose caller checks that it is over. Only the next reading of a
     /// clock is ahead by that much, so that no timer fires early.
     skipped: Cell<Duration>,
@@ -192,6 +196,7 @@ fn on_thread(seed: u64, fixtures: &[PathBuf], watch: &Watch, run: impl FnOnce())
         has_drawn: Cell::default(),
         readings: Cell::default(),
         waited: RefCell::default(),
+        waited_in_turn: Cell::default(),
         skipped: Cell::default(),
         escapes: RefCell::default(),
         runtime: Cell::default(),
@@ -330,7 +335,7 @@ impl Run<'_> {
         let node = self.node();
         let (clock, now) = self.turns.clock_of(node);
         let waited = self.waited.borrow().get(&node).copied().unwrap_or_default();
-        let waited = waited + self.skipped.take();
+        let waited = waited + self.waited_in_turn() + self.skipped.take();
         let wall = (EPOCH + clock.wall(now).time.as_nanos()).max(0) as u64;
         Clocks {
             monotonic: UPTIME + clock.local(now).since(LocalTime::ZERO) + waited,
@@ -357,9 +362,16 @@ impl Run<'_> {
         }
     }
 
-    /// Advances the clocks of the acting node, beyond the time of the simulation.
+    fn waited_in_turn(&self) -> Duration {
+        let (turn, waited) = self.waited_in_turn.get();
+        if turn == self.turns.number() { waited } else { Duration::ZERO }
+    }
+
+    /// Advances the clocks of the running turn, beyond the time of the simulation.
     fn advance_clocks(&self, span: Duration) {
         if !self.turns.is_acting() {
+            let waited = self.waited_in_turn().saturating_add(span);
+            self.waited_in_turn.set((self.turns.number(), waited));
             return;
         }
 

@@ -148,6 +148,27 @@ fn an_idle_runtime_that_sleeps_in_parking_lot_returns_at_once_and_no_time_passes
 }
 
 #[test]
+fn so_does_a_destructor_or_an_invariant() {
+    fn time_out() -> bool {
+        let (_sender, silent) = mpsc::channel::<()>();
+        silent.recv_timeout(Duration::from_micros(10)).is_err()
+    }
+
+    struct Worker;
+    impl Drop for Worker {
+        fn drop(&mut self) {
+            assert!(time_out());
+        }
+    }
+
+    let cluster = tickers(|| {
+        let worker = Worker;
+        move |_| size_of_val(&worker) as u64
+    });
+    cluster.always("waits", |_| time_out()).set("nemesis=[]").expect_ok(1..=2);
+}
+
+#[test]
 fn a_logger_may_use_a_thread_and_a_real_file() {
     let folder = TempDir::new().unwrap();
     let path = folder.child("log");
