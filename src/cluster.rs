@@ -77,6 +77,9 @@ pub struct Cluster<N: Node> {
     kinds: Vec<Box<ProcessFactory<N::Message>>>,
     /// The code of all kinds.
     code_ids: Vec<CodeId>,
+    /// Identifies the code for the sandbox. Unlike `code_ids`, it is the same for all cases of a
+    /// property test.
+    factory_types: Vec<TypeId>,
     messages: MessageTraits<N::Message>,
 }
 
@@ -110,7 +113,14 @@ impl<N: Node> Cluster<N> {
     {
         let definition = Definition::new(Description::new(name), &DEFAULT_FAULTS);
         let messages = nodes.message_traits();
-        Self { definition, kinds: Vec::new(), code_ids: Vec::new(), messages }.with_kind(nodes)
+        let empty = Self {
+            definition,
+            kinds: Vec::new(),
+            code_ids: Vec::new(),
+            factory_types: Vec::new(),
+            messages,
+        };
+        empty.with_kind(nodes)
     }
 
     /// Adds another kind of node, with the same type of messages. The nodes are then named after
@@ -177,6 +187,7 @@ impl<N: Node> Cluster<N> {
         self.definition.add_kind(nodes.kind());
         self.definition.add_node_type((TypeId::of::<Other>(), type_name::<Other>()));
         self.code_ids.extend(nodes.code_ids());
+        self.factory_types.push(nodes.factory_type());
         self.kinds.push(nodes.into_factory(&mut self.definition.state_format));
         self
     }
@@ -232,12 +243,12 @@ impl<N: Node> System for Cluster<N> {
     }
 
     fn around_run(&self, planned: &PlannedRun<'_>, run: Simulate<'_>) -> HostResult {
-        let types = self.definition.node_types();
+        let types = self.factory_types.clone();
         SandboxedCode { types, fixtures: &[], around: &|run| run() }.run(planned, run)
     }
 
     fn leaks(&self) -> Vec<String> {
-        sandboxed::leaks(&self.definition.node_types())
+        sandboxed::leaks(&self.factory_types)
     }
 
     fn checkers(&self, _: &SystemConfig) -> Vec<Box<dyn Checker>> {

@@ -1,7 +1,6 @@
 //! The part of a cluster's definition that Rust nodes and async services share, and the methods of
 //! both builders.
 
-use std::any::TypeId;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -280,10 +279,6 @@ impl Definition {
         for invariant in &mut self.invariants {
             invariant.node_types.push(node_type);
         }
-    }
-
-    pub(crate) fn node_types(&self) -> Vec<TypeId> {
-        self.node_types.iter().map(|&(id, _)| id).collect()
     }
 
     #[must_use]

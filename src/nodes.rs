@@ -87,6 +87,7 @@ pub struct Nodes<N: Node, S = N, H = <N as Node>::Message> {
 struct NodeCode<N: Node> {
     kind: NodeKind,
     factory: Arc<NodeFactory<N>>,
+    factory_type: TypeId,
     /// The code that can set timers: the factory and the actions.
     ids: Vec<CodeId>,
     role_of: Option<RoleOf<N>>,
@@ -133,6 +134,7 @@ impl<N: Node> Nodes<N> {
         let code = NodeCode {
             kind: NodeKind::new(name, *counts.start(), *counts.end()),
             ids: vec![CodeId::of_closure(&factory)],
+            factory_type: factory.type_id(),
             factory: Arc::new(factory),
             role_of: None,
             actions: Vec::new(),
@@ -270,6 +272,10 @@ impl<N: Node, S, H> Nodes<N, S, H> {
 
     pub(crate) const fn kind(&self) -> NodeKind {
         self.code.kind
+    }
+
+    pub(crate) const fn factory_type(&self) -> TypeId {
+        self.code.factory_type
     }
 
     pub(crate) fn code_ids(&self) -> &[CodeId] {

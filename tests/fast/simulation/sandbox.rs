@@ -88,14 +88,22 @@ fn so_do_the_random_bytes_of_the_system() {
 
 #[test]
 fn a_lazy_table_does_not_change_the_first_run() {
-    static TABLE: LazyLock<HashMap<u8, u64>> = LazyLock::new(|| [(1, 30)].into());
+    type Number = fn(&mut Machine<'_>) -> u64;
+    static TABLES: [LazyLock<HashMap<u8, u64>>; 2] =
+        [const { LazyLock::new(|| [(1, 30)].into()) }; 2];
 
-    // The default scenario would run the nodes first, to measure them.
-    let cluster = tickers(|| |_| TABLE[&1] + first_of_set());
-    let json = r#"{ "elara": 1, "name": "by-hand", "duration": "1s" }"#;
-    let scenario = elara::scenario::parse(&cluster, json).unwrap();
-    let digest = || run_on(&cluster, &scenario, &RunOptions::default()).unwrap().digest;
-    assert_eq!(digest(), digest());
+    // These nodes have one type, and differ only in their factories.
+    let clusters = [
+        tickers::<Number>(|| |_| TABLES[0][&1] + first_of_set()),
+        tickers::<Number>(|| |_| TABLES[1][&1] + first_of_set()),
+    ];
+    for cluster in clusters {
+        // The default scenario would run the nodes first, to measure them.
+        let json = r#"{ "elara": 1, "name": "by-hand", "duration": "1s" }"#;
+        let scenario = elara::scenario::parse(&cluster, json).unwrap();
+        let digest = || run_on(&cluster, &scenario, &RunOptions::default()).unwrap().digest;
+        assert_eq!(digest(), digest());
+    }
 }
 
 #[test]
@@ -132,22 +140,6 @@ fn a_node_that_waits_for_its_clock_goes_on() {
 }
 
 #[test]
-fn an_idle_runtime_that_sleeps_in_parking_lot_returns_at_once_and_no_time_passes() {
-    let sleep = |_: &mut Machine<'_>| {
-        let start = Instant::now();
-        let lock = parking_lot::Mutex::new(());
-        let idle = Runtime { is_parking: || true, end_turn: |_| () };
-        let (result, _) =
-            confined(idle, || parking_lot::Condvar::new().wait_for(&mut lock.lock(), TICK));
-
-        assert!(result.timed_out());
-        assert_eq!(start.elapsed(), Duration::ZERO);
-        0
-    };
-    tickers(move || sleep).expect_ok(1..=1);
-}
-
-#[test]
 fn so_does_a_destructor_or_an_invariant() {
     fn time_out() -> bool {
         let (_sender, silent) = mpsc::channel::<()>();
@@ -166,6 +158,22 @@ fn so_does_a_destructor_or_an_invariant() {
         move |_| size_of_val(&worker) as u64
     });
     cluster.always("waits", |_| time_out()).set("nemesis=[]").expect_ok(1..=2);
+}
+
+#[test]
+fn an_idle_runtime_that_sleeps_in_parking_lot_returns_at_once_and_no_time_passes() {
+    let sleep = |_: &mut Machine<'_>| {
+        let start = Instant::now();
+        let lock = parking_lot::Mutex::new(());
+        let idle = Runtime { is_parking: || true, end_turn: |_| () };
+        let (result, _) =
+            confined(idle, || parking_lot::Condvar::new().wait_for(&mut lock.lock(), TICK));
+
+        assert!(result.timed_out());
+        assert_eq!(start.elapsed(), Duration::ZERO);
+        0
+    };
+    tickers(move || sleep).expect_ok(1..=1);
 }
 
 #[test]
