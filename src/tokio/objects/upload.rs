@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use object_store::path::Path;
@@ -23,25 +24,18 @@ struct StoredUpload {
     upload: Box<dyn MultipartUpload>,
     /// The parts that have arrived and are not passed on yet, by their numbers.
     arrived: BTreeMap<usize, PutPayload>,
-    /// The number of parts that `upload` has.
-    passed_on: usize,
 }
 
 impl Parts {
     pub fn of(upload: Box<dyn MultipartUpload>) -> Self {
-        Self(Arc::new(Mutex::new(StoredUpload { upload, arrived: BTreeMap::new(), passed_on: 0 })))
+        Self(Arc::new(Mutex::new(StoredUpload { upload, arrived: BTreeMap::new() })))
     }
 
-    /// Completes an upload of `count` parts. It fails if one of them has not arrived.
-    async fn complete(&self, count: usize) -> Result<PutResult> {
+    async fn complete(&self) -> Result<PutResult> {
         let stored = &mut *self.0.lock().await;
-        for number in stored.passed_on..count {
-            let Some(part) = stored.arrived.remove(&number) else {
-                let source = format!("part {number} of the upload has not arrived").into();
-                return Err(Error::Generic { store: "remote", source });
-            };
-            stored.upload.put_part(part).await?;
-            stored.passed_on += 1;
+        while let Some(part) = stored.arrived.first_entry() {
+            stored.upload.put_part(part.get().clone()).await?;
+            part.remove();
         }
         stored.upload.complete().await
     }
@@ -54,11 +48,13 @@ pub(super) struct RemoteUpload<T> {
     parts: Parts,
     /// The number of parts so far.
     count: usize,
+    /// The number of parts that the store has acknowledged.
+    acknowledged: Arc<AtomicUsize>,
 }
 
 impl<T> RemoteUpload<T> {
-    pub const fn new(remote: Remote<T>, path: Path, parts: Parts) -> Self {
-        Self { remote, path, parts, count: 0 }
+    pub fn new(remote: Remote<T>, path: Path, parts: Parts) -> Self {
+        Self { remote, path, parts, count: 0, acknowledged: Arc::default() }
     }
 }
 
@@ -76,14 +72,25 @@ impl<T: 'static> MultipartUpload for RemoteUpload<T> {
         };
 
         let remote = self.remote.clone();
-        Box::pin(async move { remote.forward(label, put).await })
+        let acknowledged = Arc::clone(&self.acknowledged);
+        Box::pin(async move {
+            remote.forward(label, put).await?;
+            acknowledged.fetch_add(1, Ordering::Relaxed);
+            Ok(())
+        })
     }
 
     async fn complete(&mut self) -> Result<PutResult> {
+        // A client of S3 needs the ETag of each part, so it is not enough that a part has arrived.
+        let missing = self.count - self.acknowledged.load(Ordering::Relaxed);
+        if missing > 0 {
+            let source = format!("{missing} of {} parts are not acknowledged", self.count).into();
+            return Err(Error::Generic { store: "remote", source });
+        }
+
         let label = format!("complete-upload {}", self.path);
         let parts = self.parts.clone();
-        let count = self.count;
-        self.remote.forward(label, async move |_| parts.complete(count).await).await
+        self.remote.forward(label, async move |_| parts.complete().await).await
     }
 
     async fn abort(&mut self) -> Result<()> {

@@ -56,16 +56,19 @@ fn parts_keep_their_order_if_their_requests_do_not() {
 }
 
 #[test]
-fn an_upload_with_a_lost_part_cannot_be_completed() {
-    let cluster = on_bucket(async |bucket| {
-        let mut upload = bucket.put_multipart(&"file".into()).await.unwrap();
-        upload.put_part("a".into()).await.unwrap_err();
-        upload.put_part("b".into()).await.unwrap();
-        assert!(upload.complete().await.unwrap_err().to_string().contains("part 0"));
-        assert!(matches!(bucket.head(&"file".into()).await, Err(Error::NotFound { .. })));
-    });
-    let lost = r#""drop-message": {"from": "client", "to": "s3", "kind": "put-part"}"#;
-    with_fault(cluster, lost).expect_ok(1..=3);
+fn an_upload_cannot_be_completed_if_a_part_or_its_acknowledgement_is_lost() {
+    let request = r#""drop-message": {"from": "client", "to": "s3", "kind": "put-part"}"#;
+    let reply = r#""drop-message": {"from": "s3", "to": "client", "kind": "put-part-reply"}"#;
+    for lost in [request, reply] {
+        let cluster = on_bucket(async |bucket| {
+            let mut upload = bucket.put_multipart(&"file".into()).await.unwrap();
+            upload.put_part("a".into()).await.unwrap_err();
+            upload.put_part("a".into()).await.unwrap();
+            assert!(upload.complete().await.unwrap_err().to_string().contains("1 of 2 parts"));
+            assert!(matches!(bucket.head(&"file".into()).await, Err(Error::NotFound { .. })));
+        });
+        with_fault(cluster, lost).expect_ok(1..=3);
+    }
 }
 
 #[test]
