@@ -50,6 +50,9 @@ const RERUN_ONE_IN: u64 = 20;
 /// A run with this many times the usual events may have no end.
 const ENDLESS_FACTOR: u64 = 50;
 
+/// It also needs this many, because the few runs that have ended may all have been short.
+const ENDLESS_EVENTS_MIN: u64 = 1_000_000;
+
 /// A sweep stops if its first runs, this many, have all failed in their set-up.
 const FAILED_SETUPS_MAX: u64 = 5;
 
@@ -291,14 +294,15 @@ struct CutRun {
 /// Counts a run that was cut off as unknown, if it has kept the sweep from its work. Each handler
 /// of a livelock returns, so nothing else would name its seed.
 fn add_if_endless(report: &mut SweepReport, CutRun { events, seed }: CutRun) {
-    let Some(mean) = report.events.checked_div(report.runs) else { return };
-    if events <= report.events || events <= mean.saturating_mul(ENDLESS_FACTOR) {
+    let mean = report.events.checked_div(report.runs).unwrap_or(0);
+    let ordinary_max = mean.saturating_mul(ENDLESS_FACTOR).max(report.events);
+    if events <= ordinary_max || events < ENDLESS_EVENTS_MIN {
         return;
     }
 
     let reason = format!(
-        "the time ran out after {} events of this run, more than all earlier ones had together; \
-         its nodes may never come to rest",
+        "the time ran out after {} events of this run, more than half of the whole search; its \
+         nodes may never come to rest",
         with_thousands_separators(events)
     );
     report.runs += 1;

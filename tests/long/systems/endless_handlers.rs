@@ -103,11 +103,11 @@ fn a_livelock_that_outlasts_a_sweep_names_its_seed() {
     let scenario = elara::scenario::parse(&cluster, json).unwrap();
 
     // The sweep asks once in about a thousand events.
-    let sweep = |checks_max: u64| {
+    let sweep = |first_seed: u64, checks_max: u64| {
         let checks = AtomicU64::new(0);
         let stop =
             || (checks.fetch_add(1, Ordering::Relaxed) >= checks_max).then_some(Stopped::Time);
-        let seeds = Seeds { from: 1, to: 10_000 };
+        let seeds = Seeds { from: first_seed, to: 10_000 };
         let options =
             SweepOptions { seeds, pool: Pool::new(NonZeroUsize::MIN), ..SweepOptions::default() };
         search(
@@ -119,11 +119,17 @@ fn a_livelock_that_outlasts_a_sweep_names_its_seed() {
         .report
     };
 
-    assert!(sweep(30).as_expected(), "an ordinary run may be cut off");
-    let report = sweep(3_000);
+    assert!(sweep(1, 30).as_expected(), "an ordinary run may be cut off");
+    let report = sweep(1, 3_000);
     let (reason, runs) = report.untolerated_unknowns().next().expect("a run has no end");
     assert!(
         reason.contains("may never come to rest") && runs.first_seed == report.runs,
         "{reason}"
     );
+
+    let alone = sweep(runs.first_seed, 3_000);
+    let (_, first) = alone.untolerated_unknowns().next().expect("the first run has no end");
+    assert_eq!(first.first_seed, runs.first_seed);
+    let barely_begun = sweep(runs.first_seed, 30);
+    assert!(barely_begun.untolerated_unknowns().next().is_none());
 }
