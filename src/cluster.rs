@@ -172,6 +172,7 @@ impl<N: Node> Cluster<N> {
         measure: impl Fn(&N) -> M + Send + Sync + 'static,
     ) -> Self {
         let invariant = Invariant::of_growth(name, move |node: &N| measure(node).into());
+        self.definition.edit().has_load = true;
         self.definition.add_invariant(invariant);
         self
     }

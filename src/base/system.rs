@@ -91,6 +91,8 @@ pub struct Description {
     pub kinds: Vec<NodeKind>,
     /// Whether its nodes need connections that deliver each message once and in order.
     pub needs_ordered_links: bool,
+    /// Whether its recovery phase has a load of actions, under which a measure must grow.
+    pub has_load: bool,
     /// The rules of its disks, unless the scenario states others.
     pub file_system: FileSystem,
     /// The nodes that serve clients.
@@ -268,6 +270,7 @@ impl Description {
             keys_max: u64::MAX,
             kinds: vec![NodeKind::MAJORITY],
             needs_ordered_links: false,
+            has_load: false,
             other_hosts: Vec::new(),
             served_by: ServedBy::AnyNode,
             sessions: SessionSupport::None,

@@ -28,8 +28,8 @@ use elara_base::trace::{Event, Moment};
 use elara_base::words::format_duration;
 
 use crate::checker_set::BuiltInChecker;
-pub use crate::invariant::growth::NO_MEASURE;
 use crate::invariant::growth::{GrowthChecker, Measure};
+pub use crate::invariant::growth::{NO_GROWTH, NO_MEASURE};
 use crate::run_state::RunState;
 use crate::{Awaited, Evidence, Property, STEADY, Verdict, Violation, When};
 

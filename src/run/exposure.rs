@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use elara_base::node::variant::variant_of;
+use elara_base::node::variant::action_kind;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::system::{Description, OptionKind, OptionValue};
 use elara_base::trace::{FaultKind, Health};
@@ -175,11 +175,12 @@ impl Exposure {
         }
 
         let mut actions = BTreeMap::new();
+        for (&kind, &count) in &outcome.load_actions {
+            actions.insert(kind.to_owned(), count);
+        }
         for span in &overview.faults {
             if let ConcreteFault::Action { action: Some(text), .. } = span.fault {
-                // An action is counted under the name of its enum variant.
-                let kind = variant_of(&format_args!("{text}")).unwrap_or("action");
-                *actions.entry(kind.to_owned()).or_default() += 1;
+                *actions.entry(action_kind(text).to_owned()).or_default() += 1;
             }
         }
 

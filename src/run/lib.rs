@@ -45,7 +45,7 @@ use elara_base::system::SystemConfig;
 use elara_base::trace::Endpoint;
 use elara_base::words::Words;
 use elara_checkers::PANIC;
-use elara_checkers::invariant::Invariant;
+use elara_checkers::invariant::NO_GROWTH;
 use elara_checkers::registry::DURABILITY;
 use elara_checkers::{Property, When};
 use elara_scenario::expectations::Expectation;
@@ -258,27 +258,38 @@ fn count_invariants(system: &dyn System, run: &mut RunReport) {
 }
 
 /// Adds the likely reason to each `eventually` that is false in a run in which nothing has happened
-/// to the nodes, although they have actions.
+/// to the nodes, although they have actions; and to each measure that lacked a load.
 fn note_missing_actions(system: &dyn System, run: &mut RunReport) {
     const NOTE: &str = "; but this run has no fault and no action. Actions are not promised, so \
         an invariant that needs one must say so, as in \"if anybody has proposed, all decide\": \
         `!nodes.iter().any(|node| node.has_proposed) || nodes.iter().all(|node| node.has_decided)`";
     const LOAD_NOTE: &str = "; but this run has no fault. If an action hinders progress by design, \
         declare it with `.disruption(..)`; if a node need not progress, let its measure be `None`";
+    const NO_LOAD_NOTE: &str = "; but the load is empty: the nodes have no actions, and clients \
+        send nothing meanwhile. If the measure grows only with input, add `.action(..)`";
 
+    let has_load = system.description().has_load;
+    let has_actions = system.description().has_actions();
     let is_undisturbed =
         run.overview.faults.is_empty() && run.messages.lost == 0 && run.exposure.steps == 0;
-    if !is_undisturbed || !system.description().has_actions() {
-        return;
-    }
 
-    let has_load = system.invariants().iter().any(Invariant::needs_load);
     for violation in &mut run.violations {
         let mut invariants = system.invariants().iter();
-        let note = match invariants.find(|invariant| invariant.property.name == violation.checker) {
-            Some(invariant) if invariant.needs_load() => LOAD_NOTE,
-            Some(invariant) if invariant.property.when == When::Eventually && !has_load => NOTE,
-            _ => continue,
+        let Some(invariant) = invariants.find(|found| found.property.name == violation.checker)
+        else {
+            continue;
+        };
+
+        let is_stuck = invariant.needs_load() && violation.message.contains(NO_GROWTH);
+        let is_false = invariant.property.when == When::Eventually && !has_load;
+        let note = if is_stuck && !has_actions {
+            NO_LOAD_NOTE
+        } else if is_stuck && is_undisturbed {
+            LOAD_NOTE
+        } else if is_false && has_actions && is_undisturbed {
+            NOTE
+        } else {
+            continue;
         };
         violation.message.push_str(note);
         violation.found.message = violation.found.message.clone().then(note);

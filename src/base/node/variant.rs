@@ -29,6 +29,12 @@ pub fn timer_kind(timer: &impl fmt::Debug) -> &'static str {
     names_of(timer).map_or("", |(written, _)| written)
 }
 
+/// The name by which the action with this text is counted: that of its variant, if it is one.
+#[must_use]
+pub fn action_kind(text: &str) -> &'static str {
+    variant_of(&format_args!("{text}")).unwrap_or("action")
+}
+
 fn names_of(value: &dyn fmt::Debug) -> Option<VariantName> {
     let mut name = NameWriter { text: [0; NAME_BYTES_MAX], length: 0 };
     // The write fails at the end of the name, so that the variant's fields are not formatted.

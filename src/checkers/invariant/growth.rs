@@ -5,8 +5,10 @@
 //! when each has grown or the limit `recovery` has passed.
 
 use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use elara_base::node::hosted::panic_text;
 use elara_base::node::turn;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
@@ -21,6 +23,9 @@ use crate::{Awaited, Verdict, Violation};
 
 /// Why the checker had nothing to check, if each node's measure was `None`.
 pub const NO_MEASURE: &str = "no node had this measure under load";
+
+/// The words of a violation by which a measure that is stuck differs from one that panics.
+pub const NO_GROWTH: &str = "has not grown beyond";
 
 /// The measure of a node's memory; `None` if that node need not grow.
 pub(super) type Measure = dyn Fn(&dyn Any) -> Option<u64> + Send + Sync;
@@ -54,6 +59,19 @@ impl GrowthChecker {
         stuck.map(|(node, mark)| (*node, mark.value))
     }
 
+    /// Calls the measure. As with any invariant, its panic is a violation.
+    fn measure_of(
+        &self,
+        node: NodeId,
+        memory: &dyn Any,
+        inspection: Inspection<'_>,
+    ) -> Result<Option<u64>, Violation> {
+        catch_unwind(AssertUnwindSafe(|| (self.measure)(memory))).map_err(|panic| {
+            let message = format!("`{}` panics for {node}: {}", self.name, panic_text(&*panic));
+            Violation { dump: (inspection.dump)(), ..Violation::new(inspection.moment.at, message) }
+        })
+    }
+
     /// Judges the load that ends now.
     fn judge(&mut self, now: Instant, run: &RunState) -> Result<(), Violation> {
         let Some(since) = self.since.take() else { return Ok(()) };
@@ -68,7 +86,7 @@ impl GrowthChecker {
             Some(faults) => format!("while {faults}"),
         };
         let message = format!(
-            "`{}` has not grown beyond {} for {} under load {setting}",
+            "`{}` {NO_GROWTH} {} for {} under load {setting}",
             self.name,
             join_list(stuck),
             format_duration(now.since(since))
@@ -101,7 +119,7 @@ impl BuiltInChecker for GrowthChecker {
         let mut marks = SortedMap::new();
         for &(node, memory) in inspection.nodes {
             if run.recovery.live_since(node).is_some()
-                && let Some(value) = (self.measure)(memory)
+                && let Some(value) = self.measure_of(node, memory, inspection)?
             {
                 let mut mark =
                     *self.marks.get(&node).unwrap_or(&Mark { value, is_exceeded: false });

@@ -149,7 +149,7 @@ fn drawn_only_by_swarms(scenario: &Scenario) -> Option<String> {
         parts.push("fault points".to_owned());
     }
     if system.has_actions() && !stated.contains(&FaultKind::Action) {
-        parts.push("actions".to_owned());
+        parts.push(if system.has_load { "actions before the load" } else { "actions" }.to_owned());
     }
     // A script or a step may cause any of these, but no seed chooses them.
     if let Some(first) = parts.first_mut() {

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use elara_base::node::host::Input;
+use elara_base::node::variant::action_kind;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::trace::{Fact, Milestone, Moment};
@@ -84,6 +85,7 @@ impl Simulation {
             return;
         };
 
+        *self.observer.outcome.load_actions.entry(action_kind(action)).or_default() += 1;
         let cause = self.record(cause, Some(node), Fact::Acted(action));
         self.deliver_input(node, cause, Input::Action(action));
     }

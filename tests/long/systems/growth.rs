@@ -213,3 +213,28 @@ fn a_few_runs_without_any_measure_are_tolerated() {
     assert!(runs_of(&cluster, 30).any(|run| run.verdict == RunVerdict::Unknown));
     cluster.expect_ok(1..=30);
 }
+
+#[test]
+fn a_measure_that_lacks_a_load_says_so() {
+    let idle = streams(Nodes::new("writer", 2, Writer::new));
+    let message = failure_of(|| idle.expect_ok(1..=1));
+    assert!(message.contains("the load is empty") && message.contains("`.action("), "{message}");
+}
+
+#[test]
+fn a_measure_that_panics_is_named_with_its_node() {
+    let cluster = at_rest(writers(2)).grows("first", |node| node.delivered[&NodeId(1)]);
+    let run = runs_of(&cluster.set("nemesis=[]"), 1).next().unwrap();
+    assert_eq!(run.violations[0].checker, "first");
+    assert_eq!(run.violations[0].message, "`first` panics for n2: no entry found for key");
+}
+
+#[test]
+fn the_actions_of_the_load_count_as_tested() {
+    let cluster = streams(writers(2)).set(r#"faults=[{"at": "1s", "pause": "n1", "for": "1s"}]"#);
+    let cluster = cluster.set("nemesis=[]");
+    assert!(runs_of(&cluster, 1).all(|run| run.exposure.actions["write"] > 0));
+
+    let not_tested = elara_run::not_tested(&cluster.scenario()).concat();
+    assert!(not_tested.contains("actions before the load"), "{not_tested}");
+}
