@@ -78,12 +78,25 @@ impl Simulation {
         }
 
         for peer in peers {
-            self.machines[node.index()].connections.remove(&peer);
-            self.machines[node.index()].closed_peers.insert(peer);
+            let machine = &mut self.machines[node.index()];
+            if !machine.closed_peers.insert(peer) {
+                // It has closed this connection before.
+                continue;
+            }
+            machine.connections.remove(&peer);
+
+            // A new connection of which the node has not learned yet is closed too.
+            let queued = machine.mailbox.len();
+            machine.mailbox.retain(
+                |queued| !matches!(queued.input, Input::Link(from, LinkState::Up) if from == peer),
+            );
+            let has_lost_hello = machine.mailbox.len() < queued;
+            // If both have closed the connection, their hellos cross.
+            let expects_hello = machine.owed_hellos.contains(&peer) && !has_lost_hello;
+
             self.discard_queued_messages(node, peer);
             if self.is_connected(node, peer) {
-                // If both have closed the connection, their hellos cross.
-                if !self.machines[node.index()].owed_hellos.contains(&peer) {
+                if !expects_hello {
                     self.machines[peer.index()].owed_hellos.insert(node);
                 }
                 self.send_hello(node, peer, cause);

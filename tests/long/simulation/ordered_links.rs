@@ -238,6 +238,8 @@ fn a_peer_that_is_cut_off_again_and_again_is_not_reported_as_down() {
 struct Closer {
     /// It may be busy with its disk while it closes the connection.
     journal: Option<Journal>,
+    /// How often it repeats each call of `disconnect`.
+    repeats: u8,
     sent: u64,
     is_open: bool,
     last: Option<u64>,
@@ -283,7 +285,9 @@ impl Node for Closer {
             let journal = self.journal.as_mut().unwrap();
             journal.append(&mut ctx.disk(), b"closed").unwrap();
             journal.sync(&mut ctx.disk()).unwrap();
-            ctx.disconnect(from);
+            for _ in 0..=self.repeats {
+                ctx.disconnect(from);
+            }
             self.closed = Some(connection);
             self.is_open = false;
         }
@@ -304,6 +308,30 @@ fn a_node_hears_nothing_on_a_connection_that_it_has_closed_and_gets_a_new_one() 
         .always("silent", |nodes| nodes.iter().all(|node| !node.has_heard_while_closed))
         .eventually("reconnects", |nodes| nodes.iter().all(|node| node.connections >= 4))
         .expect_ok(1..=effort::sample_size(100, 1_000));
+}
+
+/// With a slow disk, both nodes close the connection before they hear of the other's close.
+fn slow_closers(repeats: u8) -> Cluster<Closer> {
+    Cluster::of(2, move |_| Closer { repeats, ..Closer::default() })
+        .ordered_links()
+        .set(r#"disk.sync={"uniform": ["1ms", "60ms"]}"#)
+        .set(r#"network.delay={"uniform": ["1ms", "20ms"]}"#)
+}
+
+#[test]
+fn messages_flow_in_both_directions_after_any_closes() {
+    let cluster = slow_closers(0).grows("received", |node| node.received);
+    cluster.expect_ok(1..=effort::sample_size(50, 1_000));
+}
+
+#[test]
+fn a_second_close_opens_no_second_connection() {
+    slow_closers(1)
+        .eventually("same-count", |nodes| {
+            nodes.pairs().all(|(one, other)| one.connections.abs_diff(other.connections) <= 1)
+        })
+        .set("nemesis=[]")
+        .expect_ok(1..=effort::sample_size(10, 200));
 }
 
 #[test]
