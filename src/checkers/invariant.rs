@@ -378,10 +378,12 @@ impl InvariantChecker {
             return false;
         }
 
-        let all = NodeStates { nodes, handled_by, types: &self.types, node_type: PhantomData };
-        let is_confirmed = problem_of(self.name, &mut copy, all).is_some();
-        self.has_held |= !is_confirmed;
-        is_confirmed
+        // The unfinished nodes have changed too.
+        let all =
+            NodeStates { nodes, handled_by: None, types: &self.types, node_type: PhantomData };
+        self.problem = problem_of(self.name, &mut copy, all);
+        self.has_held |= self.problem.is_none();
+        self.problem.is_some()
     }
 
     const fn is_false(&self) -> bool {

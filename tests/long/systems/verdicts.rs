@@ -36,6 +36,9 @@ fn summary(system: &dyn System, scenario: &Scenario, seeds: u64) -> String {
 #[derive(Debug, Default)]
 struct Replica {
     commits_at_once: bool,
+    /// Whether a backup syncs again after it has answered.
+    syncs_twice: bool,
+    id: Option<NodeId>,
     stored: u64,
     committed: u64,
     journal: Option<Journal>,
@@ -61,6 +64,7 @@ impl Node for Replica {
     type Timer = ();
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        self.id = Some(ctx.id());
         self.journal = Some(Journal::open(&mut ctx.disk(), "log").unwrap().0);
         if ctx.id() == FIRST {
             ctx.set_timer((), TICK);
@@ -81,6 +85,9 @@ impl Node for Replica {
             Replication::Store(index) => {
                 self.store(index, ctx);
                 ctx.send(from, Replication::Stored(index));
+                if self.syncs_twice {
+                    self.store(index, ctx);
+                }
             }
             Replication::Stored(index) => self.committed = self.committed.max(index),
         }
@@ -101,6 +108,24 @@ fn replicas(commits_at_once: bool) -> Cluster<Replica> {
 fn a_node_that_waits_for_its_disk_counts_as_a_copy() {
     replicas(false).expect_ok(1..=40);
     assert_says(&failure_of(|| replicas(true).expect_ok(1..=40)), "`on-two` is false");
+}
+
+#[test]
+fn it_also_counts_for_an_invariant_that_remembers_the_changed_nodes() {
+    let run_with_copies = |needed: usize| {
+        let mut stored = BTreeMap::new();
+        let cluster = Cluster::of(2, |_| Replica { syncs_twice: true, ..Replica::default() });
+        let cluster = cluster.always("copied", move |nodes| {
+            stored.extend(nodes.changed().map(|node| (node.id, node.stored)));
+            let committed = nodes.iter().map(|node| node.committed).max().unwrap_or(0);
+            let copies = stored.values().filter(|index| **index >= committed).count();
+            if committed == 0 || copies >= needed { Ok(()) } else { Err(format!("on {copies}")) }
+        });
+        run_of(&cluster, r#""network": { "delay": "1ms" }, "disk": { "sync": "10ms" }"#)
+    };
+
+    assert_eq!(run_with_copies(2).verdict, RunVerdict::Ok);
+    assert_says(&run_with_copies(3).violations[0].message, ": on 2");
 }
 
 #[test]
