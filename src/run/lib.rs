@@ -194,14 +194,15 @@ pub fn run_valid(
     options: &RunOptions,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<RunReport, RunError> {
-    let ((mut report, mistake), host) =
+    let ((mut report, mistake, load_began), host) =
         with_simulation(system, scenario, options, |simulation, context| {
             let mut outcome = simulation.run_with_progress(&mut |now| {
                 options.progress.reached(now);
                 continue_unless(stop())
             });
             let mistake = take_mistake(&mut outcome);
-            (overview::report(context, outcome), mistake)
+            let load_began = outcome.load_began;
+            (overview::report(context, outcome), mistake, load_began)
         })?;
     if let Some(mistake) = mistake {
         let mistake = report.overview.with_names(&mistake);
@@ -217,7 +218,7 @@ pub fn run_valid(
     }
 
     count_invariants(system, &mut report);
-    note_missing_actions(system, &mut report);
+    note_missing_actions(system, load_began, &mut report);
     report.metrics.lost_writes = lost_writes(&report);
     Ok(RunReport { inputs: host.inputs, usage: host.usage, ..report })
 }
@@ -259,16 +260,16 @@ fn count_invariants(system: &dyn System, run: &mut RunReport) {
 
 /// Adds the likely reason to each `eventually` that is false in a run in which nothing has happened
 /// to the nodes, although they have actions; and to each measure that lacked a load.
-fn note_missing_actions(system: &dyn System, run: &mut RunReport) {
-    const NOTE: &str = "; but this run has no fault and no action. Actions are not promised, so \
-        an invariant that needs one must say so, as in \"if anybody has proposed, all decide\": \
+fn note_missing_actions(system: &dyn System, load_began: Option<Instant>, run: &mut RunReport) {
+    const NOTE: &str = "; but until then, this run has no fault and no action. Actions are not \
+        promised, so an invariant that needs one must say so, as in \
+        \"if anybody has proposed, all decide\": \
         `!nodes.iter().any(|node| node.has_proposed) || nodes.iter().all(|node| node.has_decided)`";
     const LOAD_NOTE: &str = "; but this run has no fault. If an action hinders progress by design, \
         declare it with `.disruption(..)`; if a node need not progress, let its measure be `None`";
     const NO_LOAD_NOTE: &str = "; but the load is empty: the nodes have no actions, and clients \
         send nothing meanwhile. If the measure grows only with input, add `.action(..)`";
 
-    let has_load = system.description().has_load;
     let has_actions = system.description().has_actions();
     let is_undisturbed =
         run.overview.faults.is_empty() && run.messages.lost == 0 && run.exposure.steps == 0;
@@ -281,12 +282,13 @@ fn note_missing_actions(system: &dyn System, run: &mut RunReport) {
         };
 
         let is_stuck = invariant.needs_load() && violation.message.contains(NO_GROWTH);
-        let is_false = invariant.property.when == When::Eventually && !has_load;
+        let is_false = invariant.property.when == When::Eventually && !invariant.needs_load();
+        let is_after_load = load_began.is_some_and(|began| began.as_nanos() < violation.at_ns);
         let note = if is_stuck && !has_actions {
             NO_LOAD_NOTE
         } else if is_stuck && is_undisturbed {
             LOAD_NOTE
-        } else if is_false && has_actions && is_undisturbed {
+        } else if is_false && has_actions && !is_after_load && is_undisturbed {
             NOTE
         } else {
             continue;

@@ -28,7 +28,9 @@ use crate::world::network::NetworkStatistics;
 pub struct Outcome {
     /// The number of messages that a user's nodes have sent, by kind. A kind may occur twice.
     pub message_counts: Vec<(&'static str, u64)>,
-    /// The number of actions of each kind in the load of the recovery phase.
+    /// When the load of the recovery phase first began, if it has.
+    pub load_began: Option<Instant>,
+    /// The number of actions of each kind in that load.
     pub load_actions: SortedMap<&'static str, u64>,
     /// The kinds of timers that a user's Rust nodes have set, and how often each has fired.
     pub timer_counts: Vec<(&'static str, u64)>,

@@ -56,6 +56,7 @@ impl Simulation {
         let lead = Some(timeout * random.one_of(&LEAD_TIMEOUTS));
         let cause = self.record(NO_CAUSE, None, Fact::Recovery(Milestone::LoadBegan));
         self.recovery.load = Some(Load { random, pace, lead, cause });
+        self.observer.outcome.load_began.get_or_insert(self.now);
 
         for node in self.options.cluster.nodes() {
             if self.has_action(node, None) {

@@ -200,6 +200,17 @@ fn an_eventually_that_needs_an_action_is_told_to_say_so() {
     let cluster =
         voters(true).eventually("all-decide", |nodes| nodes.iter().all(|node| node.has_decided));
     assert_says(&failure_of(|| cluster.expect_ok(1..=1)), "Actions are not promised");
+
+    let cluster = cluster.grows("none", |_| None);
+    assert_says(&failure_of(|| cluster.expect_ok(1..=20)), "Actions are not promised");
+
+    // Here the actions of the load are the cause.
+    let cluster = voters(true)
+        .eventually("none-decides", |nodes| nodes.iter().all(|node| !node.has_decided))
+        .grows("none", |_| None);
+    let message = failure_of(|| cluster.expect_ok(1..=20));
+    assert_says(&message, "`none-decides` has been false");
+    assert!(!message.contains("no action"), "{message}");
 }
 
 #[test]
