@@ -147,6 +147,10 @@ impl<N: Node> Cluster<N> {
     ///
     /// They send their requests to the kinds that [serve clients](Nodes::serves_clients), or else
     /// to the first kind.
+    ///
+    /// # Panics
+    /// If the cluster has clients already.
+    #[track_caller]
     pub fn clients(mut self, operations: impl Into<Operations>) -> Self {
         self.definition.set_clients(operations.into());
         self

@@ -168,8 +168,14 @@ impl Definition {
     /// Sets the clients of the scenarios that state none.
     #[track_caller]
     pub fn set_clients(&mut self, operations: Operations) {
+        assert!(
+            matches!(self.description.default_clients, DefaultClients::None),
+            "the cluster {} makes no sense: its clients are stated twice; name all their functions \
+             at once, as in `&[\"read\", \"write\", \"bump\"]`",
+            self.description.name
+        );
+
         let description = self.edit();
-        description.workloads.clear();
         description.default_clients = match operations {
             Operations::Functions(functions) => DefaultClients::Functions(functions),
             Operations::Workload(workload) => {

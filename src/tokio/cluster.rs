@@ -155,6 +155,10 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     /// Adds three clients, with a workload such as `&workload::SET`, or with functions such as
     /// `&["read", "write", "cas"]`, whose answers elara checks for linearizability. `execute` runs
     /// one operation, as a task on the node to which it was sent.
+    ///
+    /// # Panics
+    /// If the cluster has clients already.
+    #[track_caller]
     pub fn client<A: IntoReply>(
         mut self,
         operations: impl Into<Operations>,

@@ -150,6 +150,7 @@ fn an_invalid_cluster_is_refused_before_any_run() {
                     .scenario(),
             );
         }),
+        failure_of(|| drop(depositors().clients(&workload::REGISTER).clients(&["bump"]))),
         failure_of(|| drop(depositors().limit("batch", 4).switch("batch"))),
         failure_of(|| drop(depositors().safeguard("fsync", "No fsync.").without("fsnc"))),
         failure_of(|| drop(depositors().set("recovery-heals=majority").scenario())),
