@@ -1,5 +1,5 @@
 //! No code of a node crashes elara: a panic anywhere in it is a violation, and a message to a node
-//! that does not exist is lost.
+//! that does not exist is an error.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -283,6 +283,24 @@ fn twins_share_an_id_and_invariants_see_neither() {
     assert_eq!(names, ["peer1", "peer2", "peer3", "peer4", "auditor1", "peer1-twin"]);
 }
 
+#[test]
+fn the_machine_of_a_twin_has_no_id_to_send_to() {
+    #[derive(Debug)]
+    struct OffByOne;
+    impl Node for OffByOne {
+        type Message = ();
+        type Timer = ();
+
+        fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+            ctx.send(NodeId(4), ());
+        }
+    }
+
+    let cluster = Cluster::new("twins", Nodes::new("node", 4, |_| OffByOne).twins(1));
+    let message = failure_of(|| cluster.always("true", |_| true).expect_ok(1..=1));
+    assert!(message.contains("`NodeId(4)`, but the ids of this run go from 0 to 3"), "{message}");
+}
+
 /// Registers on one node.
 #[derive(Debug, Default)]
 struct Store {

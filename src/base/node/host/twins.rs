@@ -10,6 +10,7 @@
 use std::mem::take;
 
 use crate::node::effects::{Effect, Effects};
+use crate::node::mistake::Mistake;
 use crate::primitives::ids::{NodeId, Twins};
 
 impl Twins {
@@ -31,6 +32,16 @@ impl Twins {
             };
 
             let message = messages.next().expect("each send has its message");
+            // The event loop rejects all higher ids. It would take these for the twins.
+            if self.identity(to) != to {
+                Mistake::raise(format!(
+                    "{from} sends to `NodeId({})`, but the ids of this run go from 0 to {}; take \
+                     the receivers from `ctx.peers()`, where a twin has the id of its original",
+                    to.0,
+                    self.identities - 1
+                ));
+            }
+
             if to == self.identity(from) {
                 to = from;
             } else if let Some(twin) = self.twin_of(to) {
