@@ -32,6 +32,7 @@ use crate::world::fault::{
 };
 use crate::world::nemesis::HealScope;
 use crate::world::network::effect::Impairment;
+use crate::world::network::shape::counted_links;
 use crate::{QueuedEvent, Simulation};
 
 /// The id of the random stream that picks the core. It cannot collide with the index of a
@@ -128,12 +129,21 @@ impl Simulation {
             matches!(effect.impairment, Impairment::Slowed(_) | Impairment::Changed(_))
         });
 
+        let mut delayed_links: Vec<_> = link_delays.map(|effect| effect.links.clone()).collect();
+        for span in &self.faults.spans {
+            if let ConcreteFault::Message(fault) = &span.fault
+                && fault.delay.is_some()
+            {
+                delayed_links.push(counted_links(self.network.endpoints(), fault));
+            }
+        }
+
         self.queue.make_due(|at, event| {
             let QueuedEvent::Arrive(key) = event else { return false };
             let packet = &self.packets[key];
             // Fates are losses and delays that the scenario prescribes for single messages.
             let may_be_delayed = !self.options.network.fates.is_empty()
-                || link_delays.clone().any(|effect| effect.links.contains(packet.from, packet.to));
+                || delayed_links.iter().any(|links| links.contains(packet.from, packet.to));
             may_be_delayed && self.now + STEADY < at
         });
     }

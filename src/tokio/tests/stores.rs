@@ -89,6 +89,24 @@ fn a_slow_request_takes_effect_after_its_timeout_and_after_later_calls() {
 }
 
 #[test]
+fn a_slow_request_arrives_when_the_faults_end() {
+    let start = async |host: HostContext| {
+        sleep(MILLISECOND).await;
+        _ = push(&host.remote("s3"), 1).await;
+        Ok(())
+    };
+    with_list(start)
+        .eventually("pushed", |nodes| {
+            nodes.of::<List>().iter().all(|list| list.borrow().len() == 1)
+        })
+        .set("nemesis=[]")
+        .set("duration=1s")
+        .set("recovery=1m")
+        .set(r#"faults=[{"at": "0s", "delay-message": {"from": "n1", "to": "s3", "by": "60m"}}]"#)
+        .expect_ok(1..=1);
+}
+
+#[test]
 fn a_duplicated_request_runs_once_and_a_dropped_call_still_runs() {
     let twice = r#""link": {"between": ["user", "s3"], "duplication": 1}"#;
     let cluster = under(twice, async |list| {
