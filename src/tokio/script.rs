@@ -114,9 +114,14 @@ impl<S: 'static> ScriptContext<S> {
         self.begin(ScriptFault::OneWay(self.sides(from, to))).await
     }
 
-    /// Partitions hosts from the other nodes of the service. The script still reaches them.
+    /// Partitions hosts from the other nodes of the service, and from the stores. The script still
+    /// reaches them.
     pub async fn isolate(&self, hosts: impl Hosts) -> ActiveFault {
-        self.partition(&hosts, self.nodes_except(&hosts)).await
+        let isolated = self.ids(hosts);
+        let mut others = self.nodes();
+        others.extend(self.host.stores.iter().flat_map(|store| self.ids(store.name)));
+        others.retain(|host| !isolated.contains(host));
+        self.partition(isolated, others).await
     }
 
     /// Holds all packets between two groups of hosts. Healing releases them.

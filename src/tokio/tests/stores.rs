@@ -121,6 +121,22 @@ fn a_duplicated_request_runs_once_and_a_dropped_call_still_runs() {
 }
 
 #[test]
+fn a_node_that_a_script_isolates_cannot_call_the_store() {
+    let start = async |host: HostContext| {
+        sleep(SECOND).await;
+        push(&host.remote("s3"), 1).await.unwrap_err();
+        Ok(())
+    };
+    let cluster = with_list(start).script("user", async |sim| {
+        sim.isolate("n1").await;
+        sleep(3 * SECOND).await;
+        assert!(items(&sim.host().remote("s3")).await?.is_empty());
+        Ok(())
+    });
+    cluster.expect_ok(1..=1);
+}
+
+#[test]
 fn a_request_outlives_its_caller_and_its_reply_does_not_reach_the_next_process() {
     let start = async |host: HostContext| {
         let list = host.remote::<List>("s3").with_timeout(5 * SECOND);
