@@ -250,6 +250,19 @@ fn most_seeds_disturb_single_calls_and_some_cut_off_the_store() {
 }
 
 #[test]
+fn the_calls_of_a_spared_host_are_disturbed_too() {
+    let gateway = async |host: HostContext| -> Result {
+        loop {
+            _ = items(&host.remote("s3")).await;
+            sleep(10 * MILLISECOND).await;
+        }
+    };
+    let cluster = with_list(async |_| Ok(())).host("gateway", gateway).spared("gateway");
+    let cluster = cluster.always("true", |_| true).set("duration=2s");
+    assert!((1..=8).any(|seed| run(&cluster, seed).exposure.faults["drop-message"] > 0));
+}
+
+#[test]
 fn the_faults_of_calls_that_nobody_makes_are_not_counted() {
     let idle = with_list(async |_| Ok(())).always("true", |_| true);
     for seed in 1..=4 {

@@ -10,8 +10,8 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
-use elara_base::system::SwarmKind;
 use elara_base::system::survived::Fault;
+use elara_base::system::{HostRole, SwarmKind};
 use elara_base::trace::DamageKind;
 
 use crate::world::fault::{
@@ -332,7 +332,16 @@ fn call(sampler: &mut FaultSampler<'_>, delay: Option<Duration>) -> Faults {
     let stores = sampler.scope.cluster.stores();
     let Some(&store) = sampler.stream.pick(&stores) else { return Vec::new() };
 
-    let mut ends = [sampler.target(), Target::Node(store)];
+    // A spared host is never a victim. Its calls are disturbed whenever those of all nodes are.
+    let cluster = &sampler.scope.cluster;
+    let mut callers = sampler.victims.to_vec();
+    if callers == cluster.exposed() {
+        let is_spared = |node: &NodeId| cluster.host_role(*node) == Some(HostRole::Spared);
+        callers.extend(cluster.nodes().filter(is_spared));
+        callers.sort_unstable();
+    }
+
+    let mut ends = [Target::of(&callers), Target::Node(store)];
     let mut stream = sampler.varying_stream();
     stream.shuffle(&mut ends);
     let [from, to] = ends;
