@@ -9,7 +9,7 @@ use std::time::Duration;
 use elara_base::history::Value;
 use elara_base::node::disk::DiskAction;
 use elara_base::trace::index::TracedOperation;
-use elara_base::trace::{Event, Fact, Interest, InterventionResult, Stop};
+use elara_base::trace::{Event, Fact, FaultKind, Interest, InterventionResult, Stop};
 use elara_base::words::losses::shown_path;
 use elara_simulation::outcome::{FaultOrigin, FaultSpan};
 use elara_simulation::world::fault::{FaultClass, FaultRole, ProcessEffect};
@@ -109,7 +109,7 @@ impl<'a> Selection<'a> {
         }
 
         for (rank, (began, span)) in faults.into_iter().enumerate() {
-            if self.pick_hit(span) {
+            if self.pick_hit(began, span) {
                 continue;
             }
 
@@ -131,25 +131,38 @@ impl<'a> Selection<'a> {
 
     /// Picks the call or the handler that a fault has hit, in place of the fault, which may have
     /// waited long for it. Returns whether it is such a fault.
-    fn pick_hit(&mut self, span: &FaultSpan) -> bool {
+    fn pick_hit(&mut self, began: &Event, span: &FaultSpan) -> bool {
         let index = self.index;
         if !span.fault.is_aimed() {
             return false;
         }
+        if span.fault.kind() == FaultKind::Cancel {
+            self.pick_cancellations(began);
+            return true;
+        }
+
         let Some(hit) = index.hit_by(span.index) else { return false };
         // It has done nothing until the violation.
         if hit.number > self.last {
             return true;
         }
 
-        if let Fact::Intervened(InterventionResult::Cancelled { request, .. }) = hit.fact {
-            self.pick([hit], Essential);
-            self.pick(index.operation(request).map(|operation| operation.begin), Essential);
-            return true;
-        }
         let call = index.call_of(hit);
         self.pick(call.map(|call| call.main_event(self.last)), Essential);
         call.is_some()
+    }
+
+    /// Picks the handlers that a fault has dropped since it `began`: one on each of its nodes.
+    fn pick_cancellations(&mut self, began: &Event) {
+        let index = self.index;
+        for event in index.before(self.last.saturating_add(1)) {
+            if event.cause == began.number
+                && let Fact::Intervened(InterventionResult::Cancelled { request, .. }) = event.fact
+            {
+                self.pick([event], Essential);
+                self.pick(index.operation(request).map(|operation| operation.begin), Essential);
+            }
+        }
     }
 
     /// The first sign of trouble after a fault `began`: a log line among `complaints`, or the exit

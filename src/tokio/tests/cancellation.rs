@@ -7,7 +7,7 @@ use elara_tokio::{Cluster, Fault, Value, service};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
-use crate::common::{MILLISECOND, expect_failure, failure_of, run};
+use crate::common::{MILLISECOND, expect_failure, expect_violation, failure_of, run};
 
 /// A register whose handlers wait in the middle. If it `is_careless`, the value is out of its cell
 /// during that wait.
@@ -42,6 +42,23 @@ fn a_handler_that_is_not_safe_to_cancel_fails_only_if_the_cluster_states_the_fau
         assert!(message.contains(part), "no {part:?} in\n{message}");
     }
     register(false).survives([Fault::Cancellation]).expect_ok(effort::seeds(10, 500));
+}
+
+#[test]
+fn a_fault_that_cancels_on_several_nodes_shows_the_handler_that_matters() {
+    let operation =
+        |at, node, rest| format!(r#"{{"client": 0, "at": "{at}", "to": "{node}", {rest}}}"#);
+    let write = operation("10ms", "n1", r#""do": "write", "key": 0, "value": 7"#);
+    let reads = ["200ms", "1500ms"].map(|at| operation(at, "n1", r#""do": "read", "key": 0"#));
+    let late = operation("1800ms", "n2", r#""do": "read", "key": 1"#);
+
+    let cluster = register(true)
+        .nodes(2)
+        .set("nemesis=[]")
+        .set("cpu.fifo-tasks=true")
+        .set(format!("workload.script=[{write}, {}, {late}]", reads.join(", ")))
+        .set(r#"faults=[{"at": "100ms", "cancel": "all"}]"#);
+    expect_violation(&cluster, "linearizability", &["n1 drops the handler of"]);
 }
 
 /// Reports how many waits its handler had passed when it was dropped.
