@@ -52,14 +52,7 @@ pub const SERVICE: StarterCrate = StarterCrate {
     name: "counter",
     files: &[
         ("Cargo.toml", include_str!("node/service/manifest.toml")),
-        (
-            ".cargo/config.toml",
-            concat!(
-                include_str!("node/service/config.toml"),
-                "\n",
-                include_str!("node/config.toml")
-            ),
-        ),
+        (".cargo/config.toml", include_str!("node/service/config.toml")),
         ("src/lib.rs", include_str!("node/service/src/lib.rs")),
         ("tests/simulation.rs", include_str!("node/service/tests/simulation.rs")),
         ("examples/cli.rs", include_str!("node/service/examples/cli.rs")),
