@@ -3,19 +3,24 @@
 use std::cell::Cell;
 
 use elara_tokio::claims::cover;
-use elara_tokio::{Cluster, Fault, Value, service};
+use elara_tokio::{Cluster, Fault, Reply, Value, service};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use crate::common::{MILLISECOND, expect_failure, expect_violation, failure_of, run};
 
 /// A register whose handlers wait in the middle. If it `is_careless`, the value is out of its cell
-/// during that wait.
+/// during that wait. Only n1 has the register: other nodes wait too, and then refuse.
 fn register(is_careless: bool) -> Cluster<Mutex<Value>> {
     service(async |_| Ok(Mutex::new(Value::Nil)))
         .nodes(1)
         .assumes_no([Fault::Crash, Fault::PowerFailure])
         .client(&["read", "write"], async move |node, operation| {
+            if node.host().name() != "n1" {
+                sleep(MILLISECOND).await;
+                return Reply::Refused("only n1 has the register");
+            }
+
             let mut cell = node.service().await.lock().await;
             let old = cell.clone();
             if is_careless {
@@ -24,7 +29,7 @@ fn register(is_careless: bool) -> Cluster<Mutex<Value>> {
 
             sleep(MILLISECOND).await;
             *cell = if operation.is_read() { old } else { operation.value };
-            cell.clone()
+            Reply::ok(cell.clone())
         })
         .set("workload.keys=1")
         .set("duration=2s")
