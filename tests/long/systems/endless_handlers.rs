@@ -55,14 +55,21 @@ fn an_endless_loop_names_its_seed_its_input_and_its_function() {
 
 #[test]
 fn one_that_allocates_is_stopped_before_the_kernel_kills_the_process() {
-    let errors = errors_of(|| {
+    fn allocate_for_ever() -> ! {
         let mut kept = Vec::new();
         loop {
             kept.push(black_box(vec![1_u8; 1 << 20]));
-            // At most 1 GiB a second, so that the test needs less than 3.
-            std::thread::sleep(Duration::from_millis(1));
         }
-    });
+    }
+
+    // A busy virtual machine can need more than 15 s for its first use of that much memory. Then
+    // the limit of time stops the handler, and the limit of memory has not been tested.
+    let mut errors = errors_of(allocate_for_ever);
+    for _ in 0..3 {
+        if errors.contains("has not returned for 15s") {
+            errors = errors_of(allocate_for_ever);
+        }
+    }
     assert!(errors.contains("has not returned while the process grew by 2 GiB"), "{errors}");
 }
 
