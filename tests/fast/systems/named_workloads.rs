@@ -9,7 +9,6 @@ use support::clusters::Described;
 use elara_base::history::Phase;
 use elara_base::node::Message;
 use elara_base::system::Description;
-use elara_scenario::ScenarioFile;
 
 /// Admits a request every 100 ms. As a set or a job queue, it shows each value after a delay.
 #[derive(Clone, Default)]
@@ -150,6 +149,8 @@ fn a_system_of_the_book_takes_only_the_workloads_that_it_serves() {
 
 #[cfg(target_os = "linux")]
 mod of_servers {
+    use elara_scenario::ScenarioFile;
+
     use super::*;
 
     fn parse(changes: &[&str]) -> Result<Scenario, String> {

@@ -2,6 +2,7 @@
 //! write.
 
 use std::fs;
+#[cfg(unix)]
 use std::io::{BufRead, BufReader};
 use std::path::{MAIN_SEPARATOR, Path};
 use std::process::{Child, Stdio};
