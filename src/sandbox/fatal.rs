@@ -278,7 +278,7 @@ impl Run<'_> {
     /// called in a signal handler, so it allocates only when the activity is noted.
     pub(crate) fn stop(&self, fatality: Fatality) -> ! {
         let Self { turns, watch, .. } = self;
-        let turn = turns.current();
+        let turn = turns.unfinished();
         let at = turn.map_or(Instant::ZERO, |turn| turns.clock_of(turn.node).1);
 
         // After an interrupt, the watch has its own reason already.

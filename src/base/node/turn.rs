@@ -66,6 +66,8 @@ impl Turn {
 /// The turns of one run.
 pub struct Turns<'a> {
     current: Cell<Option<Turn>>,
+    /// The turn for which the sandbox is working, for example by sleeping.
+    suspended: Cell<Option<Turn>>,
     /// Grows at each start and each end of a turn, and is odd during one. Another thread reads it.
     progress: &'a AtomicU64,
     /// The counter from which the standard library takes the seed of the next `HashMap`.
@@ -91,6 +93,7 @@ impl<'a> Turns<'a> {
     pub const fn new(progress: &'a AtomicU64, hash_seed: Option<&'a Cell<u64>>) -> Self {
         Self {
             current: Cell::new(None),
+            suspended: Cell::new(None),
             progress,
             hash_seed,
             outer_hash_seed: Cell::new(0),
@@ -109,6 +112,12 @@ impl<'a> Turns<'a> {
     #[must_use]
     pub const fn current(&self) -> Option<Turn> {
         self.current.get()
+    }
+
+    /// The turn that has not returned yet, even if it is [suspended](Self::suspended).
+    #[must_use]
+    pub fn unfinished(&self) -> Option<Turn> {
+        self.current.get().or(self.suspended.get())
     }
 
     /// Whether a node is acting, as opposed to code that looks at it.
@@ -145,9 +154,11 @@ impl<'a> Turns<'a> {
 
     /// Calls `run` outside any turn.
     pub fn suspended<R>(&self, run: impl FnOnce() -> R) -> R {
+        let outer = self.suspended.replace(self.unfinished());
         let turn = self.current.take();
         let result = run();
         self.current.set(turn);
+        self.suspended.set(outer);
         result
     }
 

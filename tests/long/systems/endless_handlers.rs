@@ -54,6 +54,16 @@ fn an_endless_loop_names_its_seed_its_input_and_its_function() {
 }
 
 #[test]
+fn one_that_sleeps_is_named_too() {
+    let errors = errors_of(|| {
+        loop {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    });
+    assert!(errors.contains("n1's handler of the timer `Compact` has not returned"), "{errors}");
+}
+
+#[test]
 fn one_that_allocates_is_stopped_before_the_kernel_kills_the_process() {
     fn allocate_for_ever() -> ! {
         let mut kept = Vec::new();
