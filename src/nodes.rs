@@ -203,7 +203,8 @@ impl<N: Node, S, H> Nodes<N, S, H> {
     ///
     /// Counterexamples and scenarios name an action by its `Debug` text, which must therefore
     /// show all of it, and differ from those of other calls. `draw` must depend only on its
-    /// arguments. All runs choose from the same 4,096 samples of it.
+    /// arguments. All runs choose from the same 2²⁰ samples of it. The name of a rare action ends
+    /// with the number of its sample, as in `Put(7777) #88123`.
     pub fn action<A: Debug + 'static>(
         self,
         draw: impl Fn(&mut Stream, &NodeConfig) -> A + Send + Sync + 'static,

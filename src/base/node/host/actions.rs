@@ -1,9 +1,11 @@
 //! Actions: typed inputs that the seed draws for a node, such as a leader transfer.
 //!
 //! Scenarios name an action by its `Debug` text, as they name a timer. Its type needs no parser for
-//! that: the user's generator is only ever called with one of [`DRAWS`] random streams, so a text
-//! is found by trying them in order. An action that the generator no longer yields, for example
-//! because the shrinker has removed the node that it names, cannot happen.
+//! that: the user's generator is only ever called with one of [`DRAWS`] numbered random streams, and
+//! a text is found by trying the first [`SEARCHED_DRAWS`] in order. The name of an action that none
+//! of those yields ends with the number of its stream, as in `Put(7777) #88123`. An action that the
+//! generator no longer yields, for example because the shrinker has removed the node that it names,
+//! cannot happen.
 
 use std::fmt::Debug;
 
@@ -15,9 +17,15 @@ use crate::primitives::names::interned;
 use crate::primitives::random::{Purpose, Stream};
 use crate::primitives::sorted::SortedMap;
 
-/// The number of times that a generator is sampled. More would slow down the replay of actions that
-/// are all different.
-const DRAWS: u64 = 4_096;
+/// The number of random streams with which a generator is called. Names are interned, so this bounds
+/// the memory of a long search whose actions are all different.
+const DRAWS: u64 = 1 << 20;
+
+/// The streams among which a text is searched. More would slow down each run of such actions.
+const SEARCHED_DRAWS: u64 = 4_096;
+
+/// Separates the text of an action from the number of its stream.
+const DRAW_MARK: &str = " #";
 
 /// Draws an action for a node.
 type DrawAction<N> = dyn Fn(NodeId, &mut Stream) -> Box<dyn DrawnAction<N>>;
@@ -55,18 +63,22 @@ impl<N: Node> Actions<N> {
         Self { draw: Box::new(draw), tables: SortedMap::new() }
     }
 
-    /// The text of a random action. `word` is a random number.
+    /// The name of a random action. `word` is a random number.
     pub(super) fn choose(&mut self, node: NodeId, word: u64) -> &'static str {
-        let action = self.generate(node, word % DRAWS);
-        let text = interned(&format!("{action:?}"));
+        let draw = word % DRAWS;
+        let action = self.generate(node, draw);
+        let text = format!("{action:?}");
+        let Some(first) = self.search(node, &text) else {
+            return interned(&format!("{text}{DRAW_MARK}{draw}"));
+        };
 
         // If two actions had the same text, one of their handlers would never run.
-        if self.find(node, text).is_some_and(|first| first.generator() != action.generator()) {
+        if first.generator() != action.generator() {
             Mistake::raise(format!(
                 "two calls of `action` yield the text `{text}`; give each action a type of its own"
             ));
         }
-        text
+        interned(&text)
     }
 
     /// Whether [`choose`](Self::choose) gives a disruptive action for this number.
@@ -74,12 +86,21 @@ impl<N: Node> Actions<N> {
         self.generate(node, word % DRAWS).is_disruptive()
     }
 
-    /// The action with this text, if the generator yields one. It tries the draws in order, and
-    /// remembers their texts, so that the next search continues where this one has stopped.
-    pub(super) fn find(&mut self, node: NodeId, text: &str) -> Option<Box<dyn DrawnAction<N>>> {
+    /// The action with this name, if the generator yields one.
+    pub(super) fn find(&mut self, node: NodeId, name: &str) -> Option<Box<dyn DrawnAction<N>>> {
+        let numbered = name.rsplit_once(DRAW_MARK).and_then(|(text, draw)| {
+            let action = self.generate(node, draw.parse().ok()?);
+            (format!("{action:?}") == text).then_some(action)
+        });
+        numbered.or_else(|| self.search(node, name))
+    }
+
+    /// The first action with this text. It tries the draws in order, and remembers their texts, so
+    /// that the next search continues where this one has stopped.
+    fn search(&mut self, node: NodeId, text: &str) -> Option<Box<dyn DrawnAction<N>>> {
         // The table is taken out and put back, because `generate` borrows all of `self`.
         let mut table = self.tables.remove(&node).unwrap_or_default();
-        while !table.draws.contains_key(text) && table.next_draw < DRAWS {
+        while !table.draws.contains_key(text) && table.next_draw < SEARCHED_DRAWS {
             let action = self.generate(node, table.next_draw);
             table.draws.entry(format!("{action:?}")).or_insert(table.next_draw);
             table.next_draw += 1;
