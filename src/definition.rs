@@ -433,7 +433,7 @@ macro_rules! cluster_methods {
         }
 
         /// Adds a coverage point: `holds` must be true at some moment of some run. If it never is,
-        /// a test over many seeds fails, and a sweep names it.
+        /// the verdict on a test or a sweep is *unknown*.
         pub fn sometimes<R: $crate::system::InvariantResult>(
             self,
             name: &'static str,
@@ -472,7 +472,8 @@ macro_rules! cluster_methods {
 
         /// Marks a bug as known, so that a search goes on past it. Its failures are counted under
         /// `name`, and fail no test. They are those of `checker`, such as an invariant or `panic`,
-        /// in whose message the regular expression `matching` is found; `""` is found in any.
+        /// for which the regular expression `matching` is found in your code's own words: the `Err`
+        /// of the invariant, or the message of the panic. `""` is found in any.
         ///
         /// Match as narrowly as you can, because another bug with that message is hidden too.
         ///

@@ -2,9 +2,11 @@
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
+use elara_base::system::survived::Fault;
+use elara_base::trace::FaultKind;
 use elara_explore::testing::save_fatal_run;
 use elara_run::RunError;
 use elara_run::systems::{HostRecord, HostResult, PlannedRun, Simulate};
@@ -45,18 +47,22 @@ impl SandboxedCode<'_> {
     /// that run alone. So the first run of this code that uses either is made twice.
     ///
     /// # Errors
-    /// That of `run`; or if this machine cannot start a thread.
+    /// That of `run`; if this machine cannot start a thread; or if nodes that may crash keep their
+    /// state in a real file.
     pub fn run(&self, planned: &PlannedRun<'_>, run: Simulate<'_>) -> HostResult {
         // The self-test starts threads, which confined code may not do.
         _ = elara_sandbox::is_available();
 
         let is_warm = with_history(&self.types, |history| history.is_warm);
+        mark_replay(planned, "begins");
         let has_drawn = self.enclose(planned, run)?;
         if !is_warm && has_drawn {
             // A run that measures is too short to reach all statics.
             with_history(&self.types, |history| history.is_warm |= !planned.is_measuring);
+            mark_replay(planned, "begins again: the run above has only initialised lazy statics");
             self.enclose(planned, run)?;
         }
+        mark_replay(planned, "has ended");
         Ok(HostRecord::default())
     }
 
@@ -74,7 +80,7 @@ impl SandboxedCode<'_> {
             RunError::of_machine(format!("cannot start the thread of a run: {error}"))
         })?;
 
-        let Usage { has_drawn, escapes } = usage;
+        let Usage { has_drawn, escapes, state_file } = usage;
         with_history(&self.types, |history| {
             if history.first_escapes.is_empty() {
                 history.first_escapes = escapes;
@@ -82,8 +88,37 @@ impl SandboxedCode<'_> {
                 history.latest_escapes = escapes;
             }
         });
+        if let Some(path) = state_file.filter(|_| may_crash(planned)) {
+            return Err(RunError::new(state_outside(&path)));
+        }
         result.map(|()| has_drawn)
     }
+}
+
+/// Marks the run of a replay in the output, because other runs of the same code come before and
+/// after it. The test harness captures this line in order with those of the nodes.
+fn mark_replay(planned: &PlannedRun<'_>, predicate: &str) {
+    if planned.options.is_replay {
+        eprintln!("--- elara: the replay of seed {} {predicate} ---", planned.seed);
+    }
+}
+
+/// Whether a pass would say that the nodes recover from a crash.
+fn may_crash(planned: &PlannedRun<'_>) -> bool {
+    let system = &planned.scenario.system.description;
+    system.survives_fault(Fault::Crash)
+        || system.survives_fault(Fault::PowerFailure)
+        || planned.fault_kinds.contains(&FaultKind::Crash)
+}
+
+fn state_outside(path: &Path) -> String {
+    format!(
+        "the nodes both change and read the real file `{}`, which no crash, power failure or disk \
+         error reaches, so their recovery would not be tested; keep that state on `ctx.disk()`, \
+         which a crate's storage reaches with `Machine::current`, or take crashes and power \
+         failures out of `survives` and test the storage with `elara::crash_test`",
+        path.display()
+    )
 }
 
 /// The likely reasons why runs of the code with these types differ: the functions that have used

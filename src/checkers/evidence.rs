@@ -20,6 +20,10 @@ pub struct Violation {
     /// The harm to clients in a few words, for a headline, if the message is too long for one.
     #[doc(hidden)]
     pub summary: Option<Box<Text>>,
+    /// The part of the message that the code under test has supplied, such as the error of an
+    /// invariant. `None` if the whole message is the checker's own.
+    #[doc(hidden)]
+    pub said: Option<Box<Text>>,
     /// The facts that prove it, in order.
     pub evidence: Vec<Evidence>,
     /// The client requests that prove it, the one with the wrong answer first.
@@ -123,6 +127,14 @@ impl Violation {
     #[must_use]
     pub fn with_summary(mut self, summary: impl Into<Text>) -> Self {
         self.summary = Some(Box::new(summary.into()));
+        self
+    }
+
+    /// States which part of the message the code under test has supplied.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn quoting(mut self, said: impl Into<Text>) -> Self {
+        self.said = Some(Box::new(said.into()));
         self
     }
 

@@ -91,7 +91,8 @@ impl ExitChecker {
 
         if reason.kind != IncidentKind::Exit || !self.is_supervised {
             let message = Text::from(format!("the program of {node} ended: ")).quote(&reason.text);
-            let violation = Violation::new(event.at, message).because(event);
+            let said = Text::quotation(&reason.text);
+            let violation = Violation::new(event.at, message).quoting(said).because(event);
             // `mark` notes if a fault has damaged the node's disk, which may excuse the violation.
             return Err(self.damaged.mark(violation.with_signature(reason.signature), reason.kind));
         }
@@ -134,7 +135,7 @@ impl ExitChecker {
             ends_run: true,
             // The server may only be waiting for another one, so this may be a matter of liveness.
             kind: ViolationKind::Either,
-            ..Violation::new(last.at, message).because(last)
+            ..Violation::new(last.at, message).quoting(Text::quotation(&reason.text)).because(last)
         };
         let violation = violation.with_signature(format!("{problem}: {}", reason.signature));
         Err(self.damaged.mark(violation, reason.kind))

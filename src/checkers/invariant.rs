@@ -29,7 +29,6 @@ use elara_base::words::format_duration;
 
 use crate::checker_set::BuiltInChecker;
 use crate::invariant::growth::{GrowthChecker, Measure};
-pub use crate::invariant::growth::{NO_GROWTH, NO_MEASURE};
 use crate::run_state::RunState;
 use crate::{Awaited, Evidence, Property, STEADY, Verdict, Violation, When};
 
@@ -397,12 +396,11 @@ impl InvariantChecker {
         self.is_false() || (self.has_relapsed && is_recent)
     }
 
-    /// Appends the closure's description of the problem, if it gave one.
-    fn with_problem(&self, message: String) -> String {
-        match self.problem.as_deref() {
-            None | Some("") => message,
-            Some(problem) => format!("{message}: {problem}"),
-        }
+    /// A violation with this message, followed by the closure's description of the problem.
+    fn violation(&self, at: impl Into<Instant>, message: String) -> Violation {
+        let problem = self.problem.as_deref().unwrap_or_default();
+        let message = if problem.is_empty() { message } else { format!("{message}: {problem}") };
+        Violation::new(at, message).quoting(problem)
     }
 
     /// The verdict on an invariant that must hold eventually.
@@ -430,7 +428,7 @@ impl InvariantChecker {
             format!("`{name}` has been false for {} {setting}", format_duration(end.since(since)))
         };
 
-        let violation = Violation::new(end, self.with_problem(message));
+        let violation = self.violation(end, message);
         Verdict::Violation(Violation { dump: self.dump.take(), ..violation })
     }
 }
@@ -453,7 +451,7 @@ impl BuiltInChecker for InvariantChecker {
                     } else {
                         format!("`{}` is false after a step of {node}", self.name)
                     };
-                    let violation = Violation::new(moment, self.with_problem(message));
+                    let violation = self.violation(moment, message);
                     let input = Moment { at: input_at, ..moment };
                     return Err(violation.because(Evidence::breaks(input, node, self.name)));
                 }

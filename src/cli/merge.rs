@@ -159,9 +159,15 @@ impl ShardFile {
     }
 
     fn into_sweeps(self) -> Result<Vec<ShardReport>, Failure> {
-        let parse = |document| match serde_json::from_value(document) {
-            Ok(report) => Ok(ShardReport { file: self.name.clone(), report }),
-            Err(error) => Err(invalid_file_error(&self.name, SWEEP, &error)),
+        let parse = |mut document: Value| {
+            // The merged runs are judged anew.
+            if let Some(members) = document.as_object_mut() {
+                members.shift_remove("verdict");
+            }
+            match serde_json::from_value(document) {
+                Ok(report) => Ok(ShardReport { file: self.name.clone(), report }),
+                Err(error) => Err(invalid_file_error(&self.name, SWEEP, &error)),
+            }
         };
         self.documents.into_iter().map(parse).collect()
     }

@@ -8,7 +8,7 @@
 //! commands.
 
 use std::env;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::{Command, CommandFactory};
@@ -16,6 +16,7 @@ use elara_base::book::Pattern;
 use elara_base::command_line::quoted;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::Description;
+use elara_explore::records;
 use elara_explore::testing::COMMAND_VARIABLE;
 use elara_report::text::WIDTH;
 use elara_run::systems::System;
@@ -206,19 +207,22 @@ impl<'a> Program<'a> {
     /// Writes a scenario to a file. Those of its shell commands that this process may run are saved
     /// as accepted, so that a replay in this working directory does not ask about them.
     pub fn write_scenario(&self, path: &Path, file: &ScenarioFile) -> Result<(), Failure> {
-        self.write_scenario_text(path, &file.scenario, &file.to_json())
+        files::write_atomically(path, &file.to_json())?;
+        self.trust.remember(&file.scenario, &self.terminal);
+        Ok(())
     }
 
-    /// As [`write_scenario`](Self::write_scenario), if `json` is its text already.
-    pub fn write_scenario_text(
+    /// As [`write_scenario`](Self::write_scenario), for the text of a record whose name elara has
+    /// chosen. It gets another name if that one is taken, so this returns its path.
+    pub fn save_record(
         &self,
         path: &Path,
         scenario: &Scenario,
         json: &str,
-    ) -> Result<(), Failure> {
-        files::write_atomically(path, json)?;
+    ) -> Result<PathBuf, Failure> {
+        let path = records::save(path, json).map_err(|error| files::cannot_write(path, &error))?;
         self.trust.remember(scenario, &self.terminal);
-        Ok(())
+        Ok(path)
     }
 
     /// Maps a synonym to the name of its pattern, unless a system has a pattern with exactly this

@@ -37,6 +37,7 @@ use crate::terminal::Terminal;
 use crate::{Failure, debugging, export, interrupt, progress};
 
 /// A scenario, and how to run it.
+#[derive(Clone)]
 struct Job<'a> {
     /// The name that the user gave.
     name: String,
@@ -269,6 +270,11 @@ fn report_run(
     // All repetitions come before the report, because any of them may find a violation.
     let is_identical = job.check_determinism
         && matches!(repeat_job(job, &mut report, &job.options)?, Repetition::Same(_));
+    if job.check_determinism && !is_identical && report.difference.is_none() && report.as_expected {
+        report.verdict = RunVerdict::Unknown;
+        report.as_expected = false;
+        report.unknown_because.push("the second run was cut short, so it may differ".to_owned());
+    }
     log.print(&report, &program.terminal);
     let explanation = build_explanation(job, &mut report, program);
     record_missing_states(job, &mut report, explanation.as_ref(), output.at)?;
@@ -291,14 +297,11 @@ fn report_run(
         Terminal::print(&text)?;
     }
 
-    let mut exit = Exit::of(&report);
+    let exit = Exit::of(&report);
     if let Some(difference) = report.difference_notice() {
         program.terminal.notice(&difference);
     } else if is_identical {
         program.terminal.notice(&format!("2 runs, identical: digest {}", report.digest));
-    } else if job.check_determinism {
-        // The second run was cut short, so it is unknown whether the run is deterministic.
-        exit = exit.more_severe(Exit::Unknown);
     }
     Ok(ReportedRun { run: report, explanation, exit: written.map(|()| exit) })
 }

@@ -7,6 +7,7 @@ mod settings;
 mod time_limit;
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::ops::Add;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -233,7 +234,6 @@ fn new_job<'a>(
         failures_max: arguments.max_failures,
         remembered: seed_file.as_ref().map_or(Ok(BTreeSet::new()), SeedFile::seeds)?,
         command: program.command_for("replay", &quoted(name), &arguments.changes.without, &set),
-        repeats_first: false,
         shrinks: !arguments.no_shrink,
         failing_runs: match arguments.keep {
             Some(_) => FailingRuns::Recorded,
@@ -407,8 +407,8 @@ fn search_seeds<'a>(
         }
         if let Some(FailureRecord { file, json }) = ended.record {
             let path = job.folder.join(file_name(ended.run));
-            match program.write_scenario_text(&path, &file.scenario, json) {
-                Ok(()) => failure.file = Some(path.display().to_string()),
+            match program.save_record(&path, &file.scenario, json) {
+                Ok(path) => failure.file = Some(path.display().to_string()),
                 Err(error) => drop(write_errors.insert(error.to_string())),
             }
         }
@@ -476,9 +476,19 @@ fn save_shrunk(
         let seed = cause.example.seed;
         let Some(shrunk) = report.shrunk.get(&seed) else { continue };
         let path = job.folder.join(file_name(&report.examples[&seed]));
-        files::create_folder(&job.folder)?;
-        program.write_scenario(&path, &shrunk.record)?;
-        cause.shrunk = Some(program.replay_command(&path.to_string_lossy()));
+        if let Some(whole) = cause.example.file.as_deref().map(Path::new) {
+            fs::remove_file(whole).map_err(|error| files::cannot_write(whole, &error))?;
+        }
+
+        let record = &shrunk.record;
+        let file = program.save_record(&path, &record.scenario, &record.to_json())?;
+        let file = file.display().to_string();
+        cause.shrunk = Some(program.replay_command(&file));
+        for failure in report.failures.iter_mut().chain([&mut cause.example]) {
+            if failure.seed == seed && failure.file.is_some() {
+                failure.file = Some(file.clone());
+            }
+        }
     }
     Ok(())
 }

@@ -8,6 +8,7 @@ use elara_explanation::faults::why_no_effect;
 use elara_run::expand;
 use elara_run::inputs::record_inputs;
 use elara_run::report::{EarlyStop, RunReport, StopCause, ViolationReport};
+use elara_run::variations::panic_words;
 use elara_scenario::expectations::{Expectation, FailureId, RecordedFailure};
 use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::outcome::{FaultOrigin, FaultSpan};
@@ -189,6 +190,7 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
     };
     let failure = RecordedFailure {
         id,
+        message: worst_violation(run).and_then(panic_words),
         shrunk: false,
         digest: failure.digest,
         elara: run.elara.clone(),

@@ -122,6 +122,7 @@ impl FailureText {
             lines.extend(worst.evidence.iter().map(|fact| format!("  {fact}")));
             (&worst.checker, worst.message.clone(), lines)
         };
+        lines.extend(run.earlier_known_notice());
         lines.extend(also_violated(run, checker));
         lines.extend(run.state_lines(explanation.map(|explanation| explanation.at)));
         lines.extend(run.stopped.as_ref().map(|stop| format!("Note: {stop}.")));

@@ -1,8 +1,10 @@
-//! The order of a sweep's runs: first the remembered seeds, then the range.
+//! The order of a sweep's runs: the run without actions, the remembered seeds, and the range.
 //!
 //! A range may have a billion seeds, so seeds are not stored but computed from their position.
 
 use std::collections::BTreeSet;
+
+use elara_run::QUIET_SEED;
 
 use crate::seeds::{Seeds, Shard};
 
@@ -13,6 +15,8 @@ pub(super) struct SeedQueue {
     shard: Shard,
     /// This shard's remembered seeds, in order.
     remembered: Vec<u64>,
+    /// Whether the first position is that of [`QUIET_SEED`], which would not run otherwise.
+    has_quiet_run: bool,
 }
 
 /// One run of the queue.
@@ -30,13 +34,25 @@ impl SeedQueue {
             if seeds.contains(**seed) { shard.has(**seed - seeds.from) } else { shard.index == 1 }
         };
         let remembered = remembered.iter().filter(is_in_shard).copied().collect();
-        Self { seeds, shard, remembered }
+        Self { seeds, shard, remembered, has_quiet_run: false }
+    }
+
+    /// Lets the first shard begin with [`QUIET_SEED`], unless some shard has that seed anyway.
+    pub fn with_quiet_run(self) -> Self {
+        let is_missing = !self.seeds.contains(QUIET_SEED) && !self.remembered.contains(&QUIET_SEED);
+        Self { has_quiet_run: is_missing && self.shard.index == 1, ..self }
+    }
+
+    /// Whether the run at this position is the added one without actions. It counts, as a run of
+    /// the range, only if it fails.
+    pub const fn is_quiet_run(&self, position: u64) -> bool {
+        self.has_quiet_run && position == 0
     }
 
     /// The number of positions. A remembered seed that is also in the range has two, and runs only
     /// at the first.
     pub fn positions(&self) -> u64 {
-        self.remembered.len() as u64 + self.seeds_in_shard()
+        u64::from(self.has_quiet_run) + self.remembered.len() as u64 + self.seeds_in_shard()
     }
 
     /// The number of runs. A remembered seed that is also in the range runs once.
@@ -47,6 +63,9 @@ impl SeedQueue {
 
     /// The run at a position; `None` if its seed has an earlier position.
     pub fn run_at(&self, position: u64) -> Option<QueuedRun> {
+        let Some(position) = position.checked_sub(self.has_quiet_run.into()) else {
+            return Some(QueuedRun { seed: QUIET_SEED, in_range: true });
+        };
         if let Some(&seed) = self.remembered.get(position as usize) {
             return Some(QueuedRun { seed, in_range: self.seeds.contains(seed) });
         }

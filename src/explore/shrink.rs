@@ -68,6 +68,7 @@ use elara_run::pool::Pool;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, StopCause, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
+use elara_run::variations::panic_words;
 use elara_run::{RunError, expand, minimize, run_valid};
 use elara_scenario::checkers::checks_performance;
 use elara_scenario::expectations::{Checks, FailureId, RecordedFailure};
@@ -405,6 +406,7 @@ impl SmallestFailure {
 
         record.annotations.failure = Some(RecordedFailure {
             id: self.failure.clone(),
+            message: report.violation_of(&self.failure).and_then(panic_words),
             digest: report.digest.clone(),
             elara: report.elara.clone(),
             command: options.command.clone(),

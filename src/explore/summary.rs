@@ -7,11 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::system::inputs::Fingerprint;
-use elara_base::words::count_of;
 use elara_base::words::log_lines::masked;
+use elara_checkers::When;
 use elara_checkers::metrics::LatencyScope;
 use elara_checkers::metrics::named::MetricDistribution;
 use elara_run::report::{Exposure, ProcessorUsage, RunReport, RunVerdict, Tolerance};
+use elara_run::systems::System;
+use elara_run::untested::Omission;
+use elara_run::{not_tested, searches_off};
+use elara_scenario::Scenario;
+use elara_simulation::world::nemesis::Nemesis;
 use serde::{Deserialize, Serialize};
 
 use crate::causes::CauseReport;
@@ -61,7 +66,7 @@ pub struct SweepReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub stopped: Option<Stopped>,
-    /// The number of seeds of the range that were run.
+    /// The number of seeds of the range that were run, and the run without actions if it has failed.
     pub runs: u64,
     /// Runs without violations.
     pub ok: u64,
@@ -183,6 +188,9 @@ pub struct CheckerRuns {
     /// systems.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_declared: bool,
+    /// Whether the property must hold in some run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_sometimes: bool,
     /// The number of runs in which its property held.
     pub held: u64,
     /// The number of runs in which it found a violation.
@@ -204,6 +212,7 @@ impl CheckerRuns {
     /// Adds the runs of another shard.
     pub fn add(&mut self, other: &Self) {
         self.is_declared |= other.is_declared;
+        self.is_sometimes |= other.is_sometimes;
         self.held += other.held;
         self.failed += other.failed;
         self.nothing_to_check += other.nothing_to_check;
@@ -242,39 +251,46 @@ impl SweepReport {
         format!("{} with {}", self.scenario, self.setting.join(" "))
     }
 
-    /// Why the sweep is unfinished, as a clause. One that reaches its time limit is finished.
-    #[must_use]
-    pub fn unfinished(&self) -> Option<String> {
-        let runs = self.runs + self.remembered.runs;
-        let after = count_of(runs, "run");
-        match self.stopped? {
-            _ if runs == 0 => Some("it ended before the first run".to_owned()),
-            Stopped::Interrupted => Some(format!("it was interrupted after {after}")),
-            Stopped::EmptyShard => Some("a shard ended before its first run".to_owned()),
-            Stopped::Error => Some(format!("an error stopped it after {after}")),
-            // Runs without a set-up are unknown, and their reason says more.
-            Stopped::Time | Stopped::MaxFailures | Stopped::Setup => None,
+    /// The report before the first run of a scenario.
+    pub(crate) fn before_runs(
+        system: &dyn System,
+        scenario: &Scenario,
+        without: &[String],
+    ) -> Self {
+        let coverage_points = system.description().reachable_coverage_points().map(str::to_owned);
+        let sentences = |all: Vec<Omission>| all.iter().map(Omission::to_string).collect();
+        Self {
+            elara: env!("CARGO_PKG_VERSION").to_owned(),
+            scenario: scenario.name.clone(),
+            system: scenario.subject().to_owned(),
+            without: scenario.patterns_off_with(without),
+            searches_off: sentences(searches_off(scenario)),
+            not_tested: sentences(not_tested(scenario)),
+            is_swarm: matches!(scenario.nemesis, Nemesis::Swarm(_)),
+            latency_of: scenario
+                .workload
+                .interval()
+                .map_or(LatencyScope::Successes, |_| LatencyScope::All),
+            never_reached: coverage_points.chain(scenario.coverage.iter().cloned()).collect(),
+            ..Self::default()
         }
     }
 
-    /// Whether it was finished, every run was as expected, and every repeated run identical.
-    #[must_use]
-    pub fn as_expected(&self) -> bool {
-        self.unfinished().is_none()
-            && self.failures.is_empty()
-            && self.untolerated_unknowns().next().is_none()
-            && self.not_deterministic.is_empty()
-    }
+    /// Marks the checkers so far that the system declares, and those that must hold sometimes.
+    pub(crate) fn mark_checkers(&mut self, system: &dyn System) {
+        let description = system.description();
+        let invariants = system.invariants().iter().map(|invariant| &invariant.property.name);
+        for name in description.promised().iter().chain(description.invariants).chain(invariants) {
+            if let Some(runs) = self.checkers.get_mut(*name) {
+                runs.is_declared = true;
+            }
+        }
 
-    /// The reasons for unknown verdicts that occurred in more runs than is tolerated; all of them
-    /// if a whole search is unknown. Any one keeps the sweep from passing.
-    #[doc(hidden)]
-    pub fn untolerated_unknowns(&self) -> impl Iterator<Item = (&String, &UnknownReason)> {
-        let decided = self.ok + self.violations;
-        let lacks_search = self.exposure.unknown_search().is_some();
-        self.unknown_because.iter().filter(move |(_, reason)| {
-            lacks_search || !reason.tolerance.accepts(reason.runs, decided)
-        })
+        for property in system.properties() {
+            if let Some(runs) = self.checkers.get_mut(property.name) {
+                runs.is_sometimes |= property.when == When::Sometimes;
+            }
+        }
     }
 
     /// Counts a run of the range.

@@ -5,8 +5,8 @@
 //! point. Only a failure that was found beyond the cut of a time limit, an interruption or an error
 //! still counts.
 //!
-//! About one seed in twenty is run twice, to check that runs are deterministic. The choice depends
-//! on the seed only, so every shard and every repetition chooses the same seeds.
+//! The first seed and about one in twenty are run twice, to check that runs are deterministic. The
+//! choice depends on the seed and the range only, so shards together choose the same seeds.
 //!
 //! A sweep has two halves. [`search`] runs the seeds, and reports each failure as it is found. Its
 //! [`Findings`] then group, shrink and explain the failures.
@@ -23,7 +23,7 @@ use elara_base::node::hosted::panic_text;
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::with_thousands_separators;
-use elara_checkers::metrics::LatencyScope;
+use elara_checkers::When;
 use elara_run::inputs::fingerprint;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
@@ -31,16 +31,16 @@ use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::Tolerance;
 use elara_run::report::{ProcessorUsage, RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
-use elara_run::{RunError, run_until};
+use elara_run::{QUIET_SEED, RunError, has_quiet_seed, not_tested, run_until};
+use elara_scenario::expectations::Expectation;
 use elara_scenario::{Annotations, Scenario, ScenarioFile};
-use elara_simulation::world::nemesis::Nemesis;
 
 use crate::causes::{Samples, Shown};
 use crate::failure::{Failure, failure_scenario};
 use crate::queue::{QueuedRun, SeedQueue};
 use crate::seeds::{Seeds, Shard};
 use crate::shrink::ShrinkOptions;
-use crate::summary::{CheckerRuns, Stopped, SweepReport, UnknownReason};
+use crate::summary::{Stopped, SweepReport, UnknownReason};
 pub use crate::sweep::examples::Findings;
 use crate::sweep::examples::Sample;
 
@@ -78,10 +78,6 @@ pub struct SweepOptions {
     /// The command that runs the scenario. ` --seed N` is added for each failure. Empty if there is
     /// none.
     pub command: String,
-    /// Whether the first seed of the range is run twice too, so that even a short sweep checks
-    /// determinism.
-    #[doc(hidden)]
-    pub repeats_first: bool,
     /// Whether the first failures of each cause are shrunk, to explain them and to tell bugs apart.
     /// Each takes about a second with Rust nodes, and 10 to 40 runs with programs, so the default
     /// is off.
@@ -195,8 +191,11 @@ pub fn search<'a>(
     options: &SweepOptions,
     observer: &mut SweepObserver<'_>,
 ) -> Findings<'a> {
-    let queue =
+    let mut queue =
         SeedQueue::new(options.seeds, options.shard.unwrap_or(Shard::WHOLE), &options.remembered);
+    if options.annotations.expect == Expectation::Ok && needs_quiet_run(system, scenario) {
+        queue = queue.with_quiet_run();
+    }
     let mut report = empty_report(system, scenario, options);
 
     let stop = observer.stop;
@@ -207,7 +206,8 @@ pub fn search<'a>(
     let longest_cut = Mutex::new(None);
     let work = |position| {
         let queued = queue.run_at(position);
-        let finished = run_at(system, scenario, options, queued, stop, &longest_cut)?;
+        let finished = run_at(system, scenario, options, queued, stop, &longest_cut)?
+            .filter(|finished| finished.run.fails() || !queue.is_quiet_run(position));
         if let Some(finished) = &finished
             && finished.run.fails()
         {
@@ -267,9 +267,13 @@ pub fn search<'a>(
         }
     }
 
-    report.checkers.retain(|_, runs| runs.held + runs.failed + runs.nothing_to_check > 0);
+    report.mark_checkers(system);
+    report.exposure.leave_to(&not_tested(scenario));
     // If the last run reaches the limit, the sweep is complete, not stopped.
-    let is_complete = report.runs + report.remembered.runs == queue.runs();
+    let has_quiet_failure = queue.is_quiet_run(0)
+        && report.failures.first().is_some_and(|first| first.seed == QUIET_SEED);
+    let is_complete =
+        report.runs + report.remembered.runs == queue.runs() + u64::from(has_quiet_failure);
     let mut error = None;
     match end {
         ControlFlow::Break(Err(cause)) => error = Some(cause),
@@ -318,38 +322,21 @@ fn has_failed_setup(run: &RunReport) -> bool {
         && run.overview.setup_end.is_none()
 }
 
-/// The report before the first run. It already lists the checkers and coverage points that are
-/// declared, so that it can tell which of them no run reaches.
-fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions) -> SweepReport {
-    let description = system.description();
-    let coverage_points = description.reachable_coverage_points().map(str::to_owned);
-    let declared = description.promised().iter().chain(description.invariants);
-    let invariants = system.invariants().iter().map(|invariant| &invariant.property.name);
-    let declared = declared.chain(invariants).map(|checker| {
-        let runs = CheckerRuns { is_declared: true, ..CheckerRuns::default() };
-        ((*checker).to_owned(), runs)
-    });
+/// Whether the system has an `eventually` that may wrongly rely on an action.
+pub(crate) fn needs_quiet_run(system: &dyn System, scenario: &Scenario) -> bool {
+    let mut properties = system.invariants().iter().map(|invariant| invariant.property);
+    has_quiet_seed(scenario) && properties.any(|property| property.when == When::Eventually)
+}
 
+/// The report before the first run.
+fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions) -> SweepReport {
     let file =
         ScenarioFile { scenario: scenario.clone(), annotations: options.annotations.clone() };
     SweepReport {
-        elara: env!("CARGO_PKG_VERSION").to_owned(),
-        scenario: scenario.name.clone(),
         scenario_digest: format!("{:016x}", Digest::of(&file.to_json())),
-        system: scenario.subject().to_owned(),
-        without: scenario.patterns_off_with(&options.without),
-        searches_off: elara_run::searches_off(scenario),
-        not_tested: elara_run::not_tested(scenario),
-        is_swarm: matches!(scenario.nemesis, Nemesis::Swarm(_)),
         seeds: options.seeds,
         shard: options.shard,
-        checkers: declared.collect(),
-        latency_of: scenario
-            .workload
-            .interval()
-            .map_or(LatencyScope::Successes, |_| LatencyScope::All),
-        never_reached: coverage_points.chain(scenario.coverage.iter().cloned()).collect(),
-        ..SweepReport::default()
+        ..SweepReport::before_runs(system, scenario, &options.without)
     }
 }
 
@@ -409,7 +396,7 @@ fn run_queued(
         ..RunOptions::default()
     };
 
-    let is_repeated = is_run_twice(seed) || (options.repeats_first && seed == options.seeds.from);
+    let is_repeated = is_run_twice(seed) || seed == options.seeds.from;
     let run = || {
         let mut run = run_until(system, scenario, &run_options, stop)?;
         // The report of a sweep must not depend on real time.

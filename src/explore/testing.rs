@@ -3,12 +3,16 @@
 //! A failing test shrinks the run, saves it in [`FOLDER`], explains it, and says how to replay it.
 //! Paths are relative to the working directory, which `cargo test` sets to the root of the package.
 //!
-//! This is the only library code that uses files, because a test has no command line to do it.
+//! Tests and [records](crate::records) are the only library code that uses files, because a test has
+//! no command line to do it.
 
+mod cases;
 mod counterexample;
 mod regressions;
+mod replay;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::fs;
 use std::io::{self, Write};
 use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
@@ -16,39 +20,25 @@ use std::slice;
 use std::sync::Arc;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
-use std::{env, fs};
 
 pub use crate::this_test::command_of_this_test;
-use elara_base::primitives::random::Probability;
 use elara_base::system::Description;
 use elara_base::words::count_of;
-use elara_checkers::{Property, When};
-pub use elara_run::not_tested;
-use elara_run::options::RunOptions;
-use elara_run::repeat::{Repeater, difference_notice};
-pub use elara_run::report::{Exposure, Tolerance};
-use elara_run::report::{RunReport, RunVerdict};
+use elara_run::repeat::difference_notice;
+use elara_run::searches_off;
 use elara_run::systems::{System, shipped};
-use elara_run::{run_explained, run_on, searches_off};
 use elara_scenario::book::descriptions;
-use elara_scenario::known::KnownFailure;
-use elara_scenario::{Annotations, Scenario, ScenarioFile, seed};
-use elara_simulation::world::nemesis::Nemesis;
+use elara_scenario::{Scenario, ScenarioFile};
 
-use crate::failure::{failure_scenario, file_name};
 use crate::failure_text::announcement;
+use crate::judgement::Judgement;
 use crate::seeds::{SEEDS_MAX, Seeds};
-use crate::summary::{Stopped, UnknownReason};
-use crate::sweep::{Findings, SweepObserver, SweepOptions, is_run_twice, search};
+use crate::summary::{Stopped, SweepReport};
+use crate::sweep::{Findings, SweepObserver, SweepOptions, search};
+pub use crate::testing::cases::{CaseRole, CaseRuns, check_case};
 pub use crate::testing::counterexample::{ShrinkBudget, save_fatal_run};
-use crate::testing::counterexample::{explain_run, save};
-pub use crate::testing::regressions::{expect_fixed, record_files};
-
-/// The environment variable with the only seed that tests run.
-const SEED_VARIABLE: &str = "ELARA_SEED";
-
-/// The environment variable with a recorded failure that tests run in place of their scenario.
-const RECORD_VARIABLE: &str = "ELARA_RECORD";
+pub use crate::testing::regressions::{expect_fixed, replay_on};
+pub use crate::testing::replay::Replay;
 
 /// The environment variable with the command that starts the command line of the user's crate.
 pub const COMMAND_VARIABLE: &str = "ELARA_COMMAND";
@@ -104,12 +94,14 @@ pub fn expect_ok(file: &str, seeds: RangeInclusive<u64>) {
 
 /// Runs a scenario with each of these seeds in parallel, and expects every run to be ok. If the
 /// environment variable `ELARA_SEED` is set, only that seed runs: once, and without shrinking.
-/// `ELARA_RECORD` names a saved counterexample to run in the same way.
+/// `ELARA_RECORD` names a saved counterexample to run in the same way; if it passes, its variations
+/// must pass too.
 ///
 /// # Panics
 /// At the first violation: with its shrunk counterexample, which is saved in `target/elara`, and
-/// the command that replays it. Also if a run is unknown or not deterministic, if no run has
-/// reached a `sometimes` of the system, or if there are no seeds.
+/// the command that replays it. Also if there are no seeds, and whenever a sweep of them would not
+/// pass: if runs are unknown or not deterministic, if each has a known failure, or if none has
+/// reached a `sometimes` of the system.
 #[track_caller]
 pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclusive<u64>) {
     expect_ok_until(system, scenario, seeds, &|| None);
@@ -135,158 +127,98 @@ fn expect_ok_until(
     seeds: RangeInclusive<u64>,
     stop: &(dyn Fn() -> Option<Stopped> + Sync),
 ) {
-    if let Some(seed) = chosen_seed() {
-        let run =
-            check_case(system, &Scenario { seed, ..scenario.clone() }, ShrinkBudget::default());
-        let run = run.unwrap_or_else(|message| panic!("{message}"));
-        assert!(run.as_expected, "seed {seed} is unknown: {}", run.unknown_because.join("; "));
+    if let Some(replay) = Replay::chosen() {
+        let scenario = |seed| Ok(Scenario { seed, ..scenario.clone() });
+        if let Err(message) = replay.check(system, &scenario, CaseRole::First) {
+            panic!("{message}");
+        }
         return;
     }
 
     let (from, to) = seeds.into_inner();
     assert!(from <= to, "the range of seeds is empty, so the test would run nothing");
     print_searches_off(scenario);
-    if let Err(message) = check_without_actions(system, scenario) {
+
+    let report = search_until_failure(system, scenario, Seeds { from, to }, stop);
+    let known = scenario.known.iter().map(|known| known.name.clone()).collect();
+    if let Err(message) = report.and_then(|report| conclude(&report, &known)) {
         panic!("{message}");
     }
-
-    let options = SweepOptions {
-        seeds: Seeds { from, to },
-        repeats_first: true,
-        failures_max: NonZeroU64::new(1),
-        ..SweepOptions::default()
-    };
-
-    let name = &scenario.name;
-    let mut observer = SweepObserver { stop, ended: &mut |_| {} };
-    let Findings { mut report, error, .. } = search(system, scenario, &options, &mut observer);
-    let failing = report.first_failure.take();
-    if let Some(error) = error {
-        let found = failing.map(|run| format!("\nbesides, {}", announcement(&run)));
-        panic!("cannot run {name}: {error}{}", found.unwrap_or_default());
-    }
-
-    if let Some(run) = failing {
-        panic!("{}", counterexample::report(system, scenario, *run, ShrinkBudget::default()));
-    }
-    if let Some((&seed, difference)) = report.differences.first_key_value() {
-        panic!("{}", not_deterministic(system, seed, difference));
-    }
-
-    let runs = report.runs;
-    assert!(runs > 0, "no run of {name} has ended in time, so the test has tested nothing");
-    if let Some((text, reason)) = report.untolerated_unknowns().next() {
-        let UnknownReason { runs: unknown, first_seed: seed, .. } = reason;
-        let whole = report.exposure.unknown_search().map(|clause| format!("{clause}; "));
-        let whole = whole.unwrap_or_default();
-        panic!(
-            "{whole}{unknown} of {runs} runs of {name} are unknown, with seed {seed} first: {text}"
-        );
-    }
-
-    let is_unreached = |name: &&str| report.checkers.get(*name).is_some_and(|runs| runs.held == 0);
-    expect_reached(&coverage_points(system).filter(is_unreached).collect::<Vec<_>>(), runs);
-    print_summary(name, report.ok, &report.exposure, &report.not_tested);
-    let runs_of = |known: &KnownFailure| report.known.get(&known.name).copied().unwrap_or(0);
-    print_known(&scenario.known.iter().map(|known| (known.name.clone(), runs_of(known))).collect());
 }
 
-/// Runs a swarm's scenario once without faults and without actions, if the cluster has actions. Few
-/// seeds have such a run, so an `eventually` that needs an action would fail only now and then.
-///
-/// # Errors
-/// The message of the failed test, if an `eventually` is false in that run.
-pub fn check_without_actions(system: &dyn System, scenario: &Scenario) -> Result<(), String> {
-    let is_eventual = |property: &Property| property.when == When::Eventually;
-    let has_eventually =
-        system.invariants().iter().any(|invariant| is_eventual(&invariant.property));
-    let draws_actions =
-        system.description().has_actions() && matches!(scenario.nemesis, Nemesis::Swarm(_));
-    if !has_eventually || !draws_actions || !scenario.faults.is_empty() || chosen_seed().is_some() {
-        return Ok(());
-    }
-
-    let mut healthy =
-        Scenario { nemesis: Nemesis::default(), heal_scope: None, ..scenario.clone() };
-    healthy.network.link.loss = Probability::NEVER;
-    // The seeds report any other problem, with the command that repeats it.
-    let Ok(mut run) = run_on(system, &healthy, &RunOptions::default()) else { return Ok(()) };
-    if !run.fails() || !run.conclusive_violations().all(|found| is_eventual(&found.property)) {
-        return Ok(());
-    }
-
-    let record = failure_scenario(&healthy, &run).expect("the run has failed");
-    let mut lines = explain_run(system, &healthy, &mut run);
-    lines.push(save(system, &record, &file_name(&run)));
-    Err(lines.join("\n"))
-}
-
-/// Prints a summary of a test that has passed `runs` runs. The test harness shows it with
-/// `--nocapture`.
-pub fn print_summary(name: &str, runs: u64, exposure: &Exposure, not_tested: &[String]) {
-    let unknown = match exposure.unknown_runs {
-        0 => String::new(),
-        runs => format!(", and {runs} unknown by chance"),
-    };
-    let mut lines = vec![format!("{name}: {} ok{unknown}", count_of(runs, "run"))];
-    for (label, text) in exposure.summary(not_tested) {
-        lines.push(format!("  {label:<11} {text}"));
-    }
-    println!("{}", lines.join("\n"));
-}
-
-/// Adds to that summary how many runs have had each of the scenario's known failures.
-pub fn print_known(runs: &BTreeMap<String, u64>) {
-    for (name, &runs) in runs {
-        let seen = if runs > 0 {
-            count_of(runs, "run")
-        } else {
-            "no run; remove it if it is fixed".to_owned()
-        };
-        println!("  {:<11} `{name}` in {seen}", "Known");
-    }
-}
-
-/// Runs a scenario with its own seed, as a sweep would, for one case of a property test. The
-/// result is ok, unknown, or has only known failures.
+/// Sweeps the seeds until one fails, or until `stop` returns a reason.
 ///
 /// # Errors
 /// The message of the failed test: for a violation, for nodes that are not deterministic, or for a
 /// scenario that cannot run.
-pub fn check_case(
+fn search_until_failure(
     system: &dyn System,
     scenario: &Scenario,
-    budget: ShrinkBudget,
-) -> Result<RunReport, String> {
-    let record = chosen_record().map(|file| read_for(system, &file));
-    let scenario = record.as_ref().map_or(scenario, |record| &record.scenario);
-    print_searches_off(scenario);
-    let options = &record.as_ref().map(options_of_test).unwrap_or_default();
-    let cannot_run = |error| format!("cannot run {}: {error}", scenario.name);
+    seeds: Seeds,
+    stop: &(dyn Fn() -> Option<Stopped> + Sync),
+) -> Result<SweepReport, String> {
+    let options =
+        SweepOptions { seeds, failures_max: NonZeroU64::new(1), ..SweepOptions::default() };
+    let mut observer = SweepObserver { stop, ended: &mut |_| {} };
+    let Findings { mut report, error, .. } = search(system, scenario, &options, &mut observer);
 
-    let is_replay = chosen_seed().is_some();
-    let run = if is_replay {
-        run_explained(system, scenario, options, &|| false)
-    } else {
-        run_on(system, scenario, options)
-    };
-    let mut run = run.map_err(cannot_run)?;
-    if !is_replay && is_run_twice(run.seed) {
-        Repeater::new(system, scenario).repeat(&mut run, options).map_err(cannot_run)?;
+    let failing = report.first_failure.take();
+    if let Some(error) = error {
+        let found = failing.map(|run| format!("\nbesides, {}", announcement(&run)));
+        return Err(format!("cannot run {}: {error}{}", scenario.name, found.unwrap_or_default()));
     }
 
-    match (run.fails(), &run.difference) {
-        (true, _) => Err(counterexample::report(system, scenario, run, budget)),
-        (_, Some(difference)) => Err(not_deterministic(system, run.seed, difference)),
-        (_, None) => Ok(run),
+    let mut lines = Vec::new();
+    if let Some((&seed, difference)) = report.differences.first_key_value() {
+        lines.push(report.headline().sentence());
+        if failing.as_ref().is_none_or(|run| run.seed != seed) {
+            lines.push(not_deterministic(system, seed, difference));
+        }
     }
+    let budget = ShrinkBudget::default();
+    lines.extend(failing.map(|run| counterexample::report(system, scenario, *run, budget)));
+    if lines.is_empty() { Ok(report) } else { Err(lines.join("\n")) }
+}
+
+/// Ends a test with the judgement of its runs. If they pass, it prints their summary, which the
+/// test harness shows with `--nocapture`. `known` has the names of all known failures.
+///
+/// # Errors
+/// The message of the failed test.
+fn conclude(report: &SweepReport, known: &BTreeSet<String>) -> Result<(), String> {
+    if report.judgement() != Judgement::Ok {
+        return Err(why_not_passed(report));
+    }
+
+    let mut lines = vec![format!("{}: {}", report.scenario, report.headline().text)];
+    for (label, text) in report.exposure.summary(&report.not_tested) {
+        lines.push(format!("  {label:<11} {text}"));
+    }
+    for name in known {
+        let seen = match report.known.get(name) {
+            Some(&runs) => count_of(runs, "run"),
+            None => "no run; remove it if it is fixed".to_owned(),
+        };
+        lines.push(format!("  {:<11} `{name}` in {seen}", "Known"));
+    }
+    println!("{}", lines.join("\n"));
+    Ok(())
+}
+
+/// The message of a test whose runs have no failure, and yet do not pass.
+fn why_not_passed(report: &SweepReport) -> String {
+    let reason = report.untolerated_unknowns().next().map(|(text, reason)| {
+        let runs = count_of(reason.runs, "run");
+        format!("\nIn {runs} of {}, with seed {} first: {text}", report.scenario, reason.first_seed)
+    });
+    report.headline().sentence() + &reason.unwrap_or_default()
 }
 
 /// Prints a notice for each kind of search that the scenario's settings rule out, such as stepped
 /// runs.
 fn print_searches_off(scenario: &Scenario) {
-    for sentence in searches_off(scenario) {
-        print_notice(&scenario.name, &sentence);
+    for omission in searches_off(scenario) {
+        print_notice(&scenario.name, &omission.to_string());
     }
 }
 
@@ -302,97 +234,7 @@ fn print_notice(scenario: &str, text: &str) {
     }
 }
 
-/// The options with which a test runs a record. Each violation is a failure then, whatever the file
-/// expects.
-fn options_of_test(record: &ScenarioFile) -> RunOptions {
-    let failure = record.annotations.failure.clone();
-    RunOptions {
-        annotations: Annotations { failure, ..Annotations::default() },
-        ..RunOptions::default()
-    }
-}
-
 fn not_deterministic(system: &dyn System, seed: u64, difference: &str) -> String {
     let notice = system.machine_notice().map(|notice| format!("\nnotice: {notice}"));
     difference_notice(seed, difference) + &notice.unwrap_or_default()
-}
-
-/// The names of the invariants that must be true sometimes.
-pub fn coverage_points(system: &dyn System) -> impl Iterator<Item = &'static str> {
-    let properties = system.properties().into_iter();
-    properties.filter(|property| property.when == When::Sometimes).map(|property| property.name)
-}
-
-/// Ends a test whose runs were all ok.
-///
-/// # Panics
-/// If some coverage points are `unreached`, unless the test has only replayed one seed.
-#[track_caller]
-pub fn expect_reached(unreached: &[&str], runs: u64) {
-    assert!(
-        unreached.is_empty() || chosen_seed().is_some(),
-        "`{}` must be true sometimes, but never was in {runs} runs; try more runs or other faults",
-        unreached.join("`, `")
-    );
-}
-
-/// The seed in `ELARA_SEED`, which replaces those of a test. With `ELARA_RECORD` it is 0, because
-/// a record has its own.
-///
-/// # Panics
-/// If the variable is set, but is no seed.
-#[must_use]
-pub fn chosen_seed() -> Option<u64> {
-    if chosen_record().is_some() {
-        return Some(0);
-    }
-
-    let text = env::var_os(SEED_VARIABLE).filter(|text| !text.is_empty())?;
-    let seed = text.to_str().and_then(seed::parse);
-    Some(seed.unwrap_or_else(|| panic!("{SEED_VARIABLE} must be {}", seed::EXPECTED)))
-}
-
-/// The scenario that `ELARA_RECORD` names, which replaces that of a test.
-///
-/// # Panics
-/// As [`load_for`].
-#[must_use]
-pub fn recorded_scenario(system: &dyn System) -> Option<Scenario> {
-    chosen_record().map(|file| load_for(system, &file))
-}
-
-/// The file that `ELARA_RECORD` names.
-fn chosen_record() -> Option<String> {
-    let file = env::var_os(RECORD_VARIABLE).filter(|file| !file.is_empty())?;
-    Some(file.to_string_lossy().into_owned())
-}
-
-/// Replays a recorded failure on the system in which it was found.
-///
-/// # Panics
-/// If the file has no recorded failure, or if the run differs from it. The message says whether the
-/// nodes are not deterministic or the code has changed.
-#[must_use]
-#[track_caller]
-pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
-    let record = read_for(system, file);
-    let scenario = &record.scenario;
-    let recorded = record.annotations.failure.as_ref();
-    let recorded = recorded.unwrap_or_else(|| panic!("{file} is not a recorded failure"));
-
-    let replayed = run_on(system, scenario, &RunOptions::of_file(&record)).and_then(|mut run| {
-        let mismatch = Repeater::new(system, scenario).replay_mismatch(&mut run, recorded)?;
-        Ok((run, mismatch))
-    });
-    let (mut run, mismatch) = replayed.unwrap_or_else(|error| panic!("cannot run {file}: {error}"));
-
-    if let Some(reason) = mismatch {
-        let mut now = match run.verdict {
-            RunVerdict::Violation => explain_run(system, scenario, &mut run),
-            RunVerdict::Ok | RunVerdict::Unknown => vec![run.to_string()],
-        };
-        now.extend(run.difference_notice());
-        panic!("this is not the run that {file} records: {reason}\n{}", now.join("\n"));
-    }
-    run
 }

@@ -22,6 +22,7 @@ use elara_run::{RunError, run_valid};
 use elara_scenario::expectations::{Expectation, FailureId, FailureRate, RecordedFailure};
 use elara_scenario::{Scenario, ScenarioFile};
 
+use crate::records::with_present_times;
 use crate::trials::{TrialBudget, TrialVerdict, Trials};
 use crate::variations::neighbourhood::Neighbourhood;
 
@@ -54,7 +55,7 @@ pub fn vanished_failure<'a>(
     let failure = record.annotations.failure.as_ref()?;
 
     // A replay also passes if its failure has been added to `known` since it was recorded.
-    let still_fails = Recurrence::in_run(replay, &failure.id) >= Some(Recurrence::Moved);
+    let still_fails = Recurrence::in_run(replay, failure) >= Some(Recurrence::Moved);
     (has_passed && !still_fails && record.annotations.expect == Expectation::Ok).then_some(failure)
 }
 
@@ -70,7 +71,7 @@ pub fn second_bug_notice(
 ) -> Option<String> {
     let failure = record.annotations.failure.as_ref()?;
     let still_fails =
-        replay.fails() && Recurrence::in_run(replay, &failure.id) >= Some(Recurrence::Moved);
+        replay.fails() && Recurrence::in_run(replay, failure) >= Some(Recurrence::Moved);
     let original = record.original_run().filter(|_| still_fails)?;
 
     let run = run_valid(system, &original, &RunOptions::default(), stop).ok()?;
@@ -100,10 +101,12 @@ pub fn search(
     stop: &(dyn Fn() -> bool + Sync),
     ended: &mut dyn FnMut(bool),
 ) -> Result<Variations, RunError> {
+    let followed = with_present_times(system, record);
+    let record = followed.as_ref().unwrap_or(record);
     let count =
         if system.description().host.has_slow_events() { VARIATIONS } else { VARIATIONS_MAX };
     let mut found = Trials::scope(system, Some(&failure.id), TrialBudget::until(stop), |trials| {
-        run_variations(trials, record, &failure.id, count, ended)
+        run_variations(trials, record, failure, count, ended)
     })?;
 
     if found.failing.is_none() {
@@ -147,7 +150,7 @@ pub(crate) fn failure_rate(
 }
 
 /// The number of variations from which a failure rate is measured.
-fn sample_size(system: &dyn System) -> u64 {
+pub(crate) fn sample_size(system: &dyn System) -> u64 {
     if system.description().host.has_slow_events() { SAMPLE_OF_PROGRAMS } else { VARIATIONS }
 }
 
@@ -170,10 +173,11 @@ fn is_checked(run: &RunReport, checker: &str) -> bool {
 fn run_variations(
     trials: &Trials<'_>,
     record: &ScenarioFile,
-    failure: &FailureId,
+    recorded: &RecordedFailure,
     count: u64,
     ended: &mut dyn FnMut(bool),
 ) -> Variations {
+    let failure = &recorded.id;
     let neighbourhood = Neighbourhood::new(trials, record, &failure.checker);
     let variation = |number: usize| neighbourhood.variation(number as u64);
 
@@ -184,7 +188,7 @@ fn run_variations(
     trials.each(count as usize, variation, &RunOptions::default(), |scenario, trial| {
         let run = &trial.run;
         let report = &mut found.report;
-        let recurrence = Recurrence::in_run(run, failure);
+        let recurrence = Recurrence::in_run(run, recorded);
         // The unshrunk scenario may find any other bug, which says nothing about this one.
         let is_unrelated =
             neighbourhood.origin_of(report.runs).is_some() && recurrence == Some(Recurrence::Other);

@@ -46,26 +46,29 @@
 //! finds what a sweep finds, and injects only the faults that the scenario and the system allow.
 //!
 //! proptest counts the cases, shrinks the other arguments of the test, and saves a failure in
-//! `proptest-regressions`, to try it first the next time. The run itself is shrunk by elara, which
-//! knows its faults, operations and messages.
+//! `proptest-regressions`, to try it first the next time. The run itself is shrunk once, by elara,
+//! which knows its faults, operations and messages.
 
-use std::collections::BTreeMap;
-use std::slice;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+mod progress;
+
+use std::panic::Location;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use std::{fmt, fs, thread};
+use std::{fmt, fs, slice};
 
 use elara::explore::ScenarioFile;
 use elara::run::{RunReport, RunVerdict};
 use elara::scenario::Scenario;
 use elara::system::System;
-use elara_explore::testing::{
-    Exposure, ShrinkBudget, Tolerance, check_case, check_without_actions, chosen_seed,
-    coverage_points, expect_reached, not_tested, print_known, print_summary, recorded_scenario,
-};
+use elara_explore::testing::{CaseRole, CaseRuns, Replay, ShrinkBudget, check_case};
 use proptest::arbitrary::any;
-use proptest::strategy::{Just, NewTree, Strategy, ValueTree};
+use proptest::strategy::{NewTree, Strategy, ValueTree};
 use proptest::test_runner::{Config, TestCaseError, TestRunner};
+
+use crate::progress::{Attempt, FirstFailure, Origin, Test};
+
+/// A test that builds another cluster for each case keeps at most this many scenarios.
+const SCENARIOS_MAX: usize = 64;
 
 /// The cases of a cluster's default scenario: each has another seed. If the environment variable
 /// `ELARA_SEED` is set, all have that seed.
@@ -73,6 +76,7 @@ use proptest::test_runner::{Config, TestCaseError, TestRunner};
 /// The scenario is derived from the nodes' timers, once for the whole test. But if each case builds
 /// its cluster from closures that capture values, each case derives its own. Pass other arguments
 /// of the test to the nodes in that way, and not through a `static`.
+#[track_caller]
 pub fn cases() -> Cases {
     Cases::new(None)
 }
@@ -93,26 +97,16 @@ pub fn cases_of(file: &str) -> Cases {
 /// The strategy of [`cases`].
 ///
 /// # Panics
-/// When it is dropped at the end of a test that has passed all its cases, if no case has reached
-/// some [`sometimes`](elara::Cluster::sometimes) of the system.
+/// At the end of a test that has passed all its cases, if a sweep with the same runs would not pass:
+/// for example, if no case has reached some [`sometimes`](elara::Cluster::sometimes) of the system.
 #[derive(Debug)]
 #[must_use]
-pub struct Cases(Arc<SharedByCases>);
-
-#[derive(Debug)]
-struct SharedByCases {
-    file: Option<ScenarioText>,
-    tally: Mutex<CaseTally>,
-    /// The scenarios that are derived already. Deriving one takes two runs of the nodes.
-    scenarios: Mutex<BTreeMap<ScenarioKey, Scenario>>,
+pub struct Cases {
+    origin: Origin,
+    file: Option<Arc<ScenarioText>>,
+    /// The test of its latest case.
+    test: Mutex<Option<Test>>,
 }
-
-/// All but the description on which the scenario of a case depends:
-/// [`System::default_scenario_digest`], and the changes of [`Case::set`].
-type ScenarioKey = (u64, Vec<String>);
-
-/// A test that builds another cluster for each case keeps at most this many scenarios.
-const SCENARIOS_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
 struct ScenarioText {
@@ -120,82 +114,80 @@ struct ScenarioText {
     text: Vec<u8>,
 }
 
-#[derive(Debug, Default)]
-struct CaseTally {
-    /// The number of cases that the test must pass.
-    required: u64,
-    passed: u64,
-    /// The number of unknown cases that are tolerated only while they are a minority.
-    unknown: u64,
-    /// The number of cases with each known failure, and of passed cases with any of them.
-    known: BTreeMap<String, u64>,
-    with_known: u64,
-    /// Whether each coverage point was reached.
-    reached: BTreeMap<&'static str, bool>,
-    /// proptest prints a line for each distinct reason, so all unknown runs give the first one.
-    first_rejection: Option<String>,
-    /// The name of the scenario, the faults that it lacks, and all that its runs have been through.
-    name: String,
-    not_tested: Vec<String>,
-    exposure: Exposure,
-}
-
-/// The share of unknown cases is judged as if this many more had passed, because the first few may
-/// all be unknown.
-const ASSUMED_PASSES: u64 = 16;
-
-impl SharedByCases {
-    fn tally(&self) -> MutexGuard<'_, CaseTally> {
-        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn scenarios(&self) -> MutexGuard<'_, BTreeMap<ScenarioKey, Scenario>> {
-        self.scenarios.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Cases {
+    #[track_caller]
     fn new(file: Option<ScenarioText>) -> Self {
-        Self(Arc::new(SharedByCases { file, tally: Mutex::default(), scenarios: Mutex::default() }))
+        let origin = (Location::caller(), file.as_ref().map(|file| file.path.clone()));
+        Self { origin, file: file.map(Arc::new), test: Mutex::default() }
     }
 }
 
 impl Strategy for Cases {
-    type Tree = Just<Case>;
+    type Tree = CaseTree;
     type Value = Case;
 
     fn new_tree(&self, runner: &mut TestRunner) -> NewTree<Self> {
         // 32 bits are enough for any test, and short enough to type.
         let drawn = any::<u32>().new_tree(runner)?.current();
-        self.0.tally().required = runner.config().cases.into();
-        Ok(Just(Case {
-            shared: Arc::clone(&self.0),
-            seed: chosen_seed().unwrap_or(drawn.into()),
-            set: Vec::new(),
-            without: Vec::new(),
-            budget: shrink_budget(runner.config()),
-        }))
+        let (test, case) = Test::begin_case(&self.origin, runner).ok_or(
+            "this version of proptest does not tell how many cases have passed, so elara cannot \
+             make the final checks of the test; use an earlier one",
+        )?;
+        let earlier =
+            self.test.lock().unwrap_or_else(PoisonError::into_inner).replace(test.clone());
+        if let Some(earlier) = earlier.filter(|earlier| !earlier.is(&test)) {
+            earlier.end_strategy();
+        }
+
+        let seed = match Replay::chosen() {
+            Some(Replay::Seed(seed, _)) => seed,
+            _ => drawn.into(),
+        };
+        let budget = shrink_budget(runner.config());
+        Ok(CaseTree { test, _case: case, file: self.file.clone(), seed, budget })
     }
 }
 
-/// proptest has no hook for the end of a test, so the final checks run when the strategy is
-/// dropped.
 impl Drop for Cases {
     fn drop(&mut self) {
-        let tally = self.0.tally();
-        if tally.passed >= tally.required && !thread::panicking() {
-            if let Some(clause) = tally.exposure.unknown_search() {
-                panic!("{clause}; {}", tally.first_rejection.as_deref().unwrap_or_default());
-            }
-
-            let unreached = tally.reached.iter().filter(|(_, is_reached)| !**is_reached);
-            expect_reached(&unreached.map(|(name, _)| *name).collect::<Vec<_>>(), tally.passed);
-            if tally.passed > 0 {
-                let ok = tally.passed - tally.with_known;
-                print_summary(&tally.name, ok, &tally.exposure, &tally.not_tested);
-                print_known(&tally.known);
-            }
+        if let Some(test) = self.test.get_mut().unwrap_or_else(PoisonError::into_inner) {
+            test.end_strategy();
         }
+    }
+}
+
+/// The value tree of a [`Case`]. It has no simpler value, because elara shrinks the run.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct CaseTree {
+    test: Test,
+    _case: Arc<()>,
+    file: Option<Arc<ScenarioText>>,
+    seed: u64,
+    budget: ShrinkBudget,
+}
+
+impl ValueTree for CaseTree {
+    type Value = Case;
+
+    fn current(&self) -> Case {
+        Case {
+            attempt: Arc::new(self.test.attempt()),
+            file: self.file.clone(),
+            seed: self.seed,
+            set: Vec::new(),
+            without: Vec::new(),
+            budget: self.budget,
+        }
+    }
+
+    fn simplify(&mut self) -> bool {
+        self.test.progress().is_shrinking = true;
+        false
+    }
+
+    fn complicate(&mut self) -> bool {
+        false
     }
 }
 
@@ -208,6 +200,10 @@ fn shrink_budget(config: &Config) -> ShrinkBudget {
     if config.max_shrink_time != 0 {
         budget.time = Duration::from_millis(config.max_shrink_time.into());
     }
+    // At its timeout, proptest kills the process, and the message would be lost.
+    if config.timeout() != 0 {
+        budget.time = budget.time.min(Duration::from_millis(config.timeout().into()) / 2);
+    }
     budget
 }
 
@@ -215,7 +211,8 @@ fn shrink_budget(config: &Config) -> ShrinkBudget {
 #[derive(Clone)]
 #[must_use = "a case tests nothing until `check` runs it"]
 pub struct Case {
-    shared: Arc<SharedByCases>,
+    attempt: Arc<Attempt>,
+    file: Option<Arc<ScenarioText>>,
     seed: u64,
     set: Vec<String>,
     without: Vec<String>,
@@ -253,67 +250,74 @@ impl Case {
     /// A run that is *unknown* proves nothing. If a sweep would tolerate it, it is a rejection, and
     /// proptest draws another case. Otherwise it is a failure too.
     pub fn check(&self, system: &dyn System) -> Result<RunReport, TestCaseError> {
-        // A replay runs the nodes only once, and the default scenario would run them too.
-        let scenario = match recorded_scenario(system) {
-            Some(record) => record,
-            None => self.scenario(system)?,
-        };
-        if self.shared.tally().passed == 0 {
-            check_without_actions(system, &scenario).map_err(TestCaseError::fail)?;
-        }
-        let run = check_case(system, &scenario, self.budget).map_err(TestCaseError::fail)?;
+        let Attempt { test, number } = &*self.attempt;
+        let mut progress = test.progress();
+        progress.is_rejected = false;
+        let role = if progress.has_passed { CaseRole::Later } else { CaseRole::First };
+        // proptest now tries smaller arguments. The run is shrunk only for the first ones.
+        let first = progress.failure.as_ref().filter(|first| first.attempt != *number);
+        let first = first.map(|first| first.message.clone());
+        drop(progress);
 
-        let mut tally = self.shared.tally();
-        tally.exposure.add_run(&run);
-        for known in &scenario.known {
-            let has_it = run.known.contains(&known.name);
-            *tally.known.entry(known.name.clone()).or_default() += u64::from(has_it);
-        }
-
-        if run.verdict == RunVerdict::Unknown {
-            tally.unknown += u64::from(run.tolerance == Tolerance::Minority);
-            if !run.tolerance.accepts(tally.unknown, tally.passed + ASSUMED_PASSES) {
-                let reasons = run.unknown_because.join("; ");
-                return Err(TestCaseError::fail(format!(
-                    "seed {} is unknown: {reasons}",
-                    run.seed
-                )));
+        let result = self.run(system, role, first.is_none());
+        let mut progress = test.progress();
+        match (result, first) {
+            (Ok(run), _) if run.verdict == RunVerdict::Unknown => {
+                progress.is_rejected = true;
+                let reason = progress.rejection.get_or_insert_with(|| {
+                    let reasons = run.unknown_because.join("; ");
+                    format!("unknown runs; with seed {}: {reasons}", run.seed)
+                });
+                Err(TestCaseError::reject(reason.clone()))
             }
-
-            let reason = tally.first_rejection.get_or_insert_with(|| {
-                format!("unknown runs; with seed {}: {}", run.seed, run.unknown_because.join("; "))
-            });
-            return Err(TestCaseError::reject(reason.clone()));
-        }
-
-        tally.passed += 1;
-        tally.with_known += u64::from(!run.known.is_empty());
-        if tally.passed == 1 {
-            tally.not_tested = not_tested(&scenario);
-            tally.name = scenario.name;
-        }
-
-        for name in coverage_points(system) {
-            // The scenario may have left it out.
-            let has_held = run.held.iter().any(|held| held == name);
-            if has_held || run.nothing_to_check.contains_key(name) {
-                *tally.reached.entry(name).or_default() |= has_held;
+            (Ok(run), first) => {
+                progress.has_passed |= first.is_none();
+                Ok(run)
             }
+            (Err(message), None) => {
+                progress.failure =
+                    Some(FirstFailure { attempt: *number, message: message.clone() });
+                Err(TestCaseError::fail(message))
+            }
+            (Err(message), Some(first)) => Err(TestCaseError::fail(format!(
+                "{first}\nThat is for the first arguments that have failed, which proptest saves. \
+                 With the minimal ones below: {}",
+                message.lines().next().unwrap_or_default()
+            ))),
+        }
+    }
+
+    /// Makes the run. Unless `is_new`, its case has failed with other arguments, and it neither
+    /// counts nor is explained.
+    fn run(&self, system: &dyn System, role: CaseRole, is_new: bool) -> Result<RunReport, String> {
+        if let Some(replay) = Replay::chosen() {
+            let role = if is_new { role } else { CaseRole::Later };
+            return replay.check(system, &|_| self.scenario(system), role);
+        }
+
+        let scenario = &self.scenario(system)?;
+        let run = check_case(system, scenario, role, is_new.then_some(self.budget))?;
+        if is_new {
+            let mut progress = self.attempt.test.progress();
+            let cases = progress.required.into();
+            let runs = progress.runs.get_or_insert_with(|| CaseRuns::new(system, scenario));
+            runs.add(system, scenario, &run, cases)?;
         }
         Ok(run)
     }
 
     /// The scenario of this case, with its seed. It reuses that of an earlier case only if the two
     /// cannot differ, so that a seed gives the same run whichever cases have come before.
-    fn scenario(&self, system: &dyn System) -> Result<Scenario, TestCaseError> {
+    fn scenario(&self, system: &dyn System) -> Result<Scenario, String> {
         let key = system.default_scenario_digest().map(|digest| (digest, self.set.clone()));
-        let known = key.as_ref().and_then(|key| self.shared.scenarios().get(key).cloned());
+        let test = &self.attempt.test;
+        let known = key.as_ref().and_then(|key| test.progress().scenarios.get(key).cloned());
         let scenario = match known {
             Some(scenario) if scenario.system.description == *system.description() => scenario,
             _ => self.derive_scenario(system)?,
         };
 
-        let mut scenarios = self.shared.scenarios();
+        let scenarios = &mut test.progress().scenarios;
         if let Some(key) = key
             && scenarios.len() < SCENARIOS_MAX
         {
@@ -324,18 +328,19 @@ impl Case {
         Ok(Scenario { seed: self.seed, without, ..scenario })
     }
 
-    fn derive_scenario(&self, system: &dyn System) -> Result<Scenario, TestCaseError> {
-        let ScenarioText { path, text } = if let Some(file) = &self.shared.file {
-            file.clone()
+    fn derive_scenario(&self, system: &dyn System) -> Result<Scenario, String> {
+        let ScenarioText { path, text } = if let Some(file) = &self.file {
+            ScenarioText::clone(file)
         } else {
             let problem = "this system has no default scenario; use `cases_of(FILE)`";
             let default =
-                system.default_scenario().ok_or_else(|| TestCaseError::fail(problem))??;
+                system.default_scenario().ok_or(problem)?.map_err(|error| error.to_string())?;
             ScenarioText { text: default.to_json().into_bytes(), path: default.name }
         };
 
         let mut scenario =
-            ScenarioFile::parse(slice::from_ref(system.description()), &path, &text, &self.set)?
+            ScenarioFile::parse(slice::from_ref(system.description()), &path, &text, &self.set)
+                .map_err(|error| error.to_string())?
                 .scenario;
         scenario.mark_as_fixed(&self.set);
         Ok(scenario)
@@ -345,7 +350,7 @@ impl Case {
 /// One line, because proptest prints it, and writes it into its file of regressions.
 impl fmt::Debug for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.shared.file {
+        match &self.file {
             Some(file) => write!(f, "{} --seed {}", file.path, self.seed),
             None => write!(f, "seed {}", self.seed),
         }

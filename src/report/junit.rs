@@ -15,6 +15,7 @@ use elara_explanation::Explanation;
 use elara_explore::causes::CauseReport;
 use elara_explore::failure::Failure;
 use elara_explore::failure_text::FailureText;
+use elara_explore::judgement::Judgement;
 use elara_explore::summary::SweepReport;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::variations::VariationReport;
@@ -142,25 +143,20 @@ fn crash_test_problem(report: &CrashReport) -> Option<Problem> {
 
 /// The problem of a sweep as a whole, if there is one.
 fn sweep_problem(sweep: &SweepReport) -> Option<Problem> {
-    let failed = sweep.failures.len();
-    if failed > 0 {
-        let runs = sweep.runs + sweep.remembered.runs;
-        let predicate = Failure::predicate(&sweep.failures);
-        let message = format!("{failed} of {runs} runs {predicate}; each cause is a case below");
-        return Some(Problem::new(Outcome::Failure, "sweep", &message, &message));
-    }
-    if sweep.as_expected() {
-        return None;
-    }
-
-    let doubts = || "some runs have no verdict, for the reasons below".into();
-    let message = sweep.unfinished().unwrap_or_else(doubts);
-    Some(Problem::new(Outcome::Error, "sweep", &message, &message))
+    let outcome = match sweep.judgement() {
+        Judgement::Ok => return None,
+        Judgement::Violation => Outcome::Failure,
+        Judgement::Unknown(_) | Judgement::NotDeterministic => Outcome::Error,
+    };
+    let message = sweep.headline().sentence();
+    Some(Problem::new(outcome, sweep.judgement().name(), &message, &message))
 }
 
 /// The suite of one sweep, with the cases that the header of this file lists.
 fn sweep_suite(sweep: &SweepReport) -> Suite {
-    let title = title(&sweep.title(), &sweep.without);
+    // CI services show the suites of all shards together.
+    let shard = sweep.shard.map(|shard| format!(" shard {shard}")).unwrap_or_default();
+    let title = title(&sweep.title(), &sweep.without) + &shard;
     let case = |name: &str, problem| Case::new(&sweep.system, format!("{title} {name}"), problem);
     let wall_ns = Some(sweep.wall_ns);
     let all_seeds = case(&format!("seeds {}", sweep.seeds), sweep_problem(sweep));
@@ -307,7 +303,7 @@ mod tests {
     #[test]
     fn a_sweep_is_a_suite_of_its_problems() {
         let xml = render_sweeps(&[sample::sweep()]);
-        let totals = r#"tests="4" failures="2" errors="2" time="4.000000""#;
+        let totals = r#"tests="4" failures="1" errors="3" time="4.000000""#;
         assert_eq!(xml.matches(totals).count(), 2, "{xml}");
         assert_eq!(xml.matches("<testcase ").count(), 4, "{xml}");
 

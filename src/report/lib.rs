@@ -39,6 +39,7 @@ pub mod trace;
 mod xml;
 
 use crate::ablate::{AblationReport, AblationRow};
+use elara_explore::judgement::Judgement;
 use elara_explore::summary::SweepReport;
 use elara_history_check::CheckReport;
 use elara_run::report::{RunReport, RunVerdict};
@@ -90,14 +91,11 @@ impl Exit {
     /// The exit code for a sweep.
     #[must_use]
     pub fn of_sweep(sweep: &SweepReport) -> Self {
-        if !sweep.not_deterministic.is_empty() {
-            Self::NotDeterministic
-        } else if !sweep.failures.is_empty() {
-            Self::Unexpected
-        } else if !sweep.as_expected() {
-            Self::Unknown
-        } else {
-            Self::AsExpected
+        match sweep.judgement() {
+            Judgement::Ok => Self::AsExpected,
+            Judgement::Unknown(_) => Self::Unknown,
+            Judgement::Violation => Self::Unexpected,
+            Judgement::NotDeterministic => Self::NotDeterministic,
         }
     }
 

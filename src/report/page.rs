@@ -4,6 +4,8 @@
 //! data is compressed JSON: events repeat the same fields and texts, so compression makes it about
 //! ten times smaller.
 
+mod heading;
+
 use base64::prelude::{BASE64_STANDARD, Engine};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::Sentence;
@@ -15,6 +17,7 @@ use serde::{Serialize, Serializer};
 
 use crate::animation::Animation;
 use crate::compare::Comparison;
+use crate::page::heading::Heading;
 use crate::scene::{Rank, Scene, SceneEvent};
 use crate::sweep::distributions::{all_metrics, cells, settings_table};
 use crate::text::WIDTH;
@@ -81,6 +84,7 @@ impl Serialize for RunPage<'_> {
         }
         #[derive(Serialize)]
         struct Data<'a> {
+            heading: Heading,
             run: &'a RunReport,
             scene: SceneData<'a>,
             animation: Animation,
@@ -96,8 +100,9 @@ impl Serialize for RunPage<'_> {
         }
 
         let animation = Animation::of(run, scene);
+        let heading = Heading::of_run(run, scene);
         let scene = SceneData { scene, events };
-        Data { run, scene, animation, metrics: metrics::cells(&run.metrics), scenario }
+        Data { heading, run, scene, animation, metrics: metrics::cells(&run.metrics), scenario }
             .serialize(serializer)
     }
 }
@@ -160,6 +165,10 @@ pub struct ComparePage<'a> {
 /// The data of the page of a sweep.
 #[derive(Serialize)]
 pub struct SweepPage<'a> {
+    /// The verdict on all sweeps together, if there are several.
+    heading: Option<Heading>,
+    /// The verdict on each.
+    headings: Vec<Heading>,
     /// The result for each scenario.
     sweep: &'a [SweepReport],
     /// For each scenario, the run of each cause's example, in the order of the causes. Empty if the
@@ -190,7 +199,15 @@ impl<'a> SweepPage<'a> {
             .iter()
             .map(|sweep| cells(sweep, &all_metrics(std::slice::from_ref(sweep))))
             .collect();
-        Self { sweep: sweeps, examples, metrics, plot: plot::of_sweeps(sweeps), comparison }
+        Self {
+            heading: Heading::of_all(sweeps),
+            headings: sweeps.iter().map(Heading::of_sweep).collect(),
+            sweep: sweeps,
+            examples,
+            metrics,
+            plot: plot::of_sweeps(sweeps),
+            comparison,
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use std::slice;
 
 use elara_explore::causes::{CauseReport, SAMPLE_SIZE, Shown, group_of, may_belong};
 use elara_explore::failure::Failure;
+use elara_explore::judgement::{Headline, Judgement, judge_all};
 use elara_explore::summary::{Stopped, SweepReport};
 
 use crate::metrics;
@@ -112,21 +113,8 @@ pub fn render_settings(sweeps: &[SweepReport], columns: &[String], style: Style)
         _ => return render_each(Detail::Quiet),
     };
 
-    let settings = count_of(sweeps.len() as u64, "setting");
-    let has_failed =
-        |sweep: &&SweepReport| !sweep.failures.is_empty() || !sweep.not_deterministic.is_empty();
-    let unexpected = sweeps.iter().filter(|sweep| !sweep.as_expected()).count();
-    let (color, verdict) = match (sweeps.iter().filter(has_failed).count(), unexpected) {
-        (0, 0) => (TextColor::Green, format!("Ok: no run failed, with {settings}.")),
-        (0, unknown) => {
-            (TextColor::Yellow, format!("Unknown: {unknown} of {settings} were not fully checked."))
-        }
-        (failed, _) => {
-            (TextColor::Red, format!("Violation: runs failed with {failed} of {settings}."))
-        }
-    };
-
-    let text = style.colors.paint(color, &verdict) + "\n";
+    let (judgement, headline) = judge_all(sweeps, "setting");
+    let text = style.colors.paint(color(&judgement, &headline), &headline.sentence()) + "\n";
     let mut page = Page { text, colors: style.colors, width: style.width };
     title(&first.scenario, first, &mut page);
     page.wrapped_field("Varied", &distributions::varied_paths(first));
@@ -352,78 +340,26 @@ fn indented(text: &str, page: &mut Page) {
     }
 }
 
-/// The verdict of a sweep in one coloured sentence. The most severe result wins.
+/// The verdict of a sweep in one coloured line. A quiet report has no other place for its example.
 fn outcome(sweep: &SweepReport, style: Style) -> String {
-    let total = with_thousands_separators(sweep.runs + sweep.remembered.runs);
-    let (color, text) = if !sweep.not_deterministic.is_empty() {
-        let different = count_of(sweep.not_deterministic.len() as u64, "run");
-        let failed = sweep.causes.first().map(|worst| format!("; {}", worst.headline()));
-        let failed = failed.unwrap_or_default();
-        (TextColor::Red, format!("not deterministic: {different} did not repeat{failed}"))
-    } else if let Some(worst) = sweep.causes.first() {
-        let failures = with_thousands_separators(sweep.failures.len() as u64);
-        let predicate = Failure::predicate(&sweep.failures);
-        let count = format!("{failures} of {total} runs {predicate}");
-        let such_as = if sweep.failures.len() == 1 { "" } else { "; for example" };
-        let text = match style.detail {
-            Detail::Quiet => format!("{count}{such_as}: {}", one_line(&worst.headline())),
-            _ if worst.example.lacks_violation => format!("not as expected: {count}"),
-            _ => format!("violation: {count}"),
-        };
-        (TextColor::Red, text)
-    } else if let Some(reason) = sweep.unfinished() {
-        (TextColor::Yellow, format!("unknown, because {reason}"))
-    } else if !sweep.as_expected() && sweep.unknown == 0 {
-        (TextColor::Yellow, "unknown, because of a remembered seed".to_owned())
-    } else if !sweep.as_expected() {
-        let unknown = with_thousands_separators(sweep.unknown);
-        let part = format!("{unknown} of {total} runs were not fully checked");
-        (TextColor::Yellow, format!("unknown: {}", sweep.exposure.unknown_search().unwrap_or(part)))
-    } else if !sweep.without.is_empty()
-        && sweep.violations == 0
-        && sweep.known.is_empty()
-        && sweep.caveats.is_empty()
-    {
-        let off = sweep.without.join(" and ");
-        let text = format!("ok, though {off} is off: none of the {total} runs needed it");
-        (TextColor::Yellow, text)
-    } else if !sweep.known.is_empty() {
-        let [failed, unknown] = [sweep.violations, sweep.unknown].map(with_thousands_separators);
-        let text = match sweep.unknown {
-            0 => format!("{failed} of {total} runs had a known or expected one"),
-            _ => format!("some are known, and {unknown} of {total} runs were not fully checked"),
-        };
-        (TextColor::Yellow, format!("no new failure; {text}"))
-    } else if sweep.unknown > 0 {
-        let unknown = with_thousands_separators(sweep.unknown);
-        (TextColor::Green, format!("ok, though {unknown} of {total} runs tested too little"))
-    } else if sweep.violations > 0 {
-        (TextColor::Green, format!("ok: all {total} runs had the expected violation"))
-    } else {
-        (TextColor::Green, format!("ok: all {total} runs passed"))
-    };
-
-    let (color, mut text) = match main_caveat(sweep) {
-        Some(caveat) if sweep.as_expected() => {
-            (TextColor::Yellow, format!("{text}; but {}", one_line(&caveat)))
+    let judgement = sweep.judgement();
+    let headline = sweep.headline();
+    let text = match (style.detail, sweep.causes.first()) {
+        (Detail::Quiet, Some(worst)) if judgement == Judgement::Violation => {
+            let such_as = if sweep.failures.len() == 1 { "" } else { "; for example" };
+            format!("{}{such_as}: {}", sweep.failure_count(), one_line(&worst.headline()))
         }
-        _ => (color, text),
+        (Detail::Quiet, _) => headline.text.clone(),
+        _ => headline.sentence(),
     };
-    if style.detail != Detail::Quiet {
-        text[..1].make_ascii_uppercase();
-        text.push('.');
-    }
-    style.colors.paint(color, &text)
+    style.colors.paint(color(&judgement, &headline), &text)
 }
 
-/// The most important reason why a sweep that has passed is worth less than it seems.
-fn main_caveat(SweepReport { caveats, exposure, .. }: &SweepReport) -> Option<String> {
-    if let Some((caveat, runs)) = caveats.iter().max_by_key(|(_, runs)| **runs) {
-        Some(format!("in {}, {caveat}", count_of(*runs, "run")))
-    } else if let Some(command) = exposure.failing_commands().next() {
-        Some(format!("`{command}` never succeeded"))
-    } else {
-        exposure.lacks_failover().then(|| "no run failed over to another leader".to_owned())
+const fn color(judgement: &Judgement, headline: &Headline) -> TextColor {
+    match judgement {
+        Judgement::Ok if !headline.has_caveat => TextColor::Green,
+        Judgement::Ok | Judgement::Unknown(_) => TextColor::Yellow,
+        Judgement::Violation | Judgement::NotDeterministic => TextColor::Red,
     }
 }
 

@@ -198,6 +198,9 @@ pub fn rows(text: &str, width: usize) -> usize {
 fn quiet(run: &RunReport, explanation: Option<&Explanation>, colors: ColorMode) -> String {
     let expected = expectation(run);
     let outcome = match (run.verdict, violation(run, explanation)) {
+        (RunVerdict::Ok | RunVerdict::Unknown, _) if run.difference.is_some() => {
+            "not deterministic".to_owned()
+        }
         (RunVerdict::Violation, Some((checker, problem))) => {
             format!("violation of {checker}, {expected}: {problem}")
         }
@@ -210,7 +213,7 @@ fn quiet(run: &RunReport, explanation: Option<&Explanation>, colors: ColorMode) 
 
     let outcome = colors.paint(color(run), &one_line(&outcome));
     let mut text = format!("{} seed {}: {outcome}\n", run.scenario, run.seed);
-    if !run.as_expected {
+    if !run.as_expected || run.difference.is_some() {
         text += &format!("  replay: {}\n", run.replay);
     }
     text
@@ -232,7 +235,7 @@ fn first_unknown_reason(run: &RunReport) -> String {
 }
 
 /// The verdict in one sentence.
-fn verdict_line(run: &RunReport, explanation: Option<&Explanation>) -> String {
+pub(crate) fn verdict_line(run: &RunReport, explanation: Option<&Explanation>) -> String {
     let checked = || {
         let operations = match run.operations.total() {
             0 => String::new(),
@@ -246,6 +249,9 @@ fn verdict_line(run: &RunReport, explanation: Option<&Explanation>) -> String {
             let from_explanation =
                 explanation.and_then(|explanation| explanation.summary().into_iter().next());
             from_explanation.unwrap_or_else(|| format!("Violation: {problem} ({checker})."))
+        }
+        _ if run.difference.is_some() => {
+            format!("Not deterministic: two runs of seed {} differ.", run.seed)
         }
         (RunVerdict::Ok, _, Expectation::Violation(checker)) => {
             format!("Not as expected: no violation of {checker} was found; {}.", checked())
@@ -337,6 +343,7 @@ fn notes(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> Ve
         }
     }
 
+    notes.extend(run.earlier_known_notice());
     notes.extend(violation(run, explanation).and_then(|(checker, _)| also_violated(run, checker)));
     notes
 }
@@ -401,6 +408,7 @@ fn verbose_body(run: &RunReport, explanation: Option<&Explanation>, style: Style
 /// The colour of the verdict.
 const fn color(run: &RunReport) -> TextColor {
     match (run.as_expected, run.verdict) {
+        _ if run.difference.is_some() => TextColor::Red,
         (true, _) => TextColor::Green,
         (false, RunVerdict::Unknown) => TextColor::Yellow,
         (false, _) => TextColor::Red,

@@ -22,6 +22,7 @@ pub mod unused;
 use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::Probability;
 use elara_base::trace::FaultKind;
 use elara_scenario::expectations::Checks;
 use elara_scenario::{Scenario, duration_text};
@@ -36,6 +37,18 @@ use crate::RunError;
 use crate::exposure::Search;
 use crate::notices::forbids_client_kills;
 use crate::report::RunReport;
+
+/// The seed whose run has no fault and no action, if the scenario [has one](has_quiet_seed). Few
+/// other seeds have such a run, so an `eventually` that needs an action would fail only now and then.
+pub const QUIET_SEED: u64 = 0;
+
+/// Whether a swarm draws all actions of a scenario, so that [`QUIET_SEED`] can leave them out.
+#[must_use]
+pub fn has_quiet_seed(scenario: &Scenario) -> bool {
+    scenario.system.description.has_actions()
+        && matches!(scenario.nemesis, Nemesis::Swarm(_))
+        && scenario.faults.is_empty()
+}
 
 /// The choices that a seed makes before its run begins.
 pub(super) struct Experiment {
@@ -71,6 +84,12 @@ impl Experiment {
     /// or names a kind that the system's assumptions rule out.
     pub fn draw(stated: &Scenario, seed: u64) -> Result<Self, RunError> {
         let mut scenario = stated.clone();
+        if seed == QUIET_SEED && has_quiet_seed(stated) {
+            scenario.nemesis = Nemesis::default();
+            scenario.heal_scope = None;
+            scenario.network.link.loss = Probability::NEVER;
+        }
+
         let nemesis = std::mem::take(&mut scenario.nemesis);
         if !nemesis.is_none() {
             // Pin the random stream of each stated fault, so that it stays the same if the list

@@ -5,20 +5,21 @@
 //! an unknown run, only its searches are counted.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use elara_base::node::variant::action_kind;
 use elara_base::primitives::sorted::SortedMap;
-use elara_base::system::{Description, OptionKind, OptionValue};
+use elara_base::system::{Description, OptionKind, OptionValue, SystemConfig};
 use elara_base::trace::{FaultKind, Health};
 use elara_base::words::{count_of, join_list, with_thousands_separators};
 use elara_scenario::Scenario;
 use elara_simulation::outcome::{FaultOrigin, Outcome};
 use elara_simulation::steps::plan::Step;
-use elara_simulation::world::fault::ConcreteFault;
+use elara_simulation::world::fault::{ConcreteFault, MachineFault};
 use serde::{Deserialize, Serialize};
 
 use crate::report::{Overview, RunReport, RunVerdict};
+use crate::untested::{Omission, Part, Reason};
 
 /// The name under which the steps `stall` are counted among the faults.
 const STALL: &str = "stall";
@@ -45,21 +46,6 @@ pub enum Search {
     LostNodes,
     /// It also leaves cuts around them.
     LastingCuts,
-}
-
-impl Search {
-    /// The words for its runs, or for what only they test.
-    const fn noun(self) -> &'static str {
-        match self {
-            Self::Stepped => "runs in a chosen order of steps",
-            Self::Walk => "random walks",
-            Self::Episodes => "episodes",
-            Self::Timed => "runs with timed faults",
-            Self::BadNetwork => "runs on a bad network",
-            Self::LostNodes => "nodes that are lost for good",
-            Self::LastingCuts => "lasting cuts",
-        }
-    }
 }
 
 /// The searches, faults and inputs of a run or a sweep, and how much they mattered.
@@ -104,7 +90,13 @@ pub struct Exposure {
     /// The number of actions of each kind.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub actions: BTreeMap<String, u64>,
-    /// For each switch and choice of a user's cluster, the number of runs with each value.
+    /// How often each fault point of a user's cluster has made its code fail.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub fault_points: BTreeMap<String, u64>,
+    /// The number of runs in which a node has read each setting of a user's cluster.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub setting_reads: BTreeMap<String, u64>,
+    /// For each switch and choice of such a cluster, the number of runs that have read each value.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub settings: BTreeMap<String, BTreeMap<String, u64>>,
     /// The number of operations with each result, if a user's cluster has clients.
@@ -131,7 +123,14 @@ impl Exposure {
     ) -> Self {
         let mut faults = BTreeMap::new();
         let begun = overview.faults.iter().filter(|span| span.origin != FaultOrigin::RecoveryPhase);
-        let begun = begun.map(|span| (span.fault.kind(), u64::from(!span.has_missed())));
+        // A fault point is covered when the code asks for it during its fault.
+        let is_unasked = |fault: &ConcreteFault| {
+            matches!(fault, ConcreteFault::Machine { effect: MachineFault::Point(point), .. }
+                if !outcome.coverage.contains_key(point))
+        };
+        let begun = begun.map(|span| {
+            (span.fault.kind(), u64::from(!span.has_missed() && !is_unasked(&span.fault)))
+        });
         let not_yet_begun = possible.iter().map(|kind| (*kind, 0));
         for (kind, count) in not_yet_begun.chain(begun) {
             let is_harmless =
@@ -230,6 +229,42 @@ impl Exposure {
         for (point, count) in &outcome.coverage {
             self.coverage.insert((*point).to_owned(), *count);
         }
+        for &point in &scenario.system.description.fault_points {
+            let failures = outcome.coverage.get(point).copied().unwrap_or(0);
+            self.fault_points.insert(point.to_owned(), failures);
+        }
+    }
+
+    /// Notes which settings the nodes of a user's cluster have read in one run. The values of the
+    /// others do not count. Nodes in other processes read their own copy.
+    pub(crate) fn discount_unread_settings(&mut self, system: &Description, config: &SystemConfig) {
+        if !system.is_built_by_user() || system.host.has_processes {
+            return;
+        }
+
+        for (name, is_read) in config.setting_reads() {
+            self.setting_reads.insert(name.to_owned(), is_read.into());
+            if let Some(values) = self.settings.get_mut(name).filter(|_| !is_read) {
+                values.values_mut().for_each(|runs| *runs = 0);
+            }
+        }
+    }
+
+    /// Forgets the counts of 0 that these omissions of the scenario explain, so that the summary
+    /// names each part once.
+    pub fn leave_to(&mut self, omissions: &[Omission]) {
+        for part in omissions.iter().flat_map(|omission| &omission.parts) {
+            match part {
+                Part::Search(search) => {
+                    self.searches.retain(|other, runs| other != search || *runs > 0)
+                }
+                Part::Actions | Part::ActionsBeforeLoad => {
+                    self.actions.retain(|_, count| *count > 0)
+                }
+                Part::FaultPoints => self.fault_points.retain(|_, count| *count > 0),
+                _ => {}
+            }
+        }
     }
 
     /// Adds the inputs that a user's cluster declares, so that those which never happen are known.
@@ -261,15 +296,14 @@ impl Exposure {
         }
     }
 
-    /// A clause about the main search of which every run was unknown, if there is one. A test or a
-    /// sweep then fails.
+    /// The main search of which every run was unknown, if there is one, and their number.
     #[must_use]
-    pub fn unknown_search(&self) -> Option<String> {
+    pub fn unknown_search(&self) -> Option<(Search, u64)> {
         [Search::Stepped, Search::Timed].into_iter().find_map(|search| {
             let unknown = *self.unknown_searches.get(&search)?;
             let has_tested_nothing =
                 unknown >= UNKNOWN_SEARCH_MIN && !self.searches.contains_key(&search);
-            has_tested_nothing.then(|| format!("all {unknown} {} are unknown", search.noun()))
+            has_tested_nothing.then_some((search, unknown))
         })
     }
 
@@ -305,6 +339,8 @@ impl Exposure {
         add_counts(&mut self.actions, &other.actions);
         add_counts(&mut self.operations, &other.operations);
         add_counts(&mut self.coverage, &other.coverage);
+        add_counts(&mut self.fault_points, &other.fault_points);
+        add_counts(&mut self.setting_reads, &other.setting_reads);
         for (name, values) in &other.settings {
             add_counts(self.settings.entry(name.clone()).or_default(), values);
         }
@@ -327,7 +363,7 @@ impl Exposure {
 #[doc(hidden)]
 impl Exposure {
     /// The lines that say what a sweep or a test has tested, each with its label. `off` has the
-    /// result of [`not_tested`](crate::not_tested). Lines without content are left out.
+    /// sentences of [`not_tested`](crate::not_tested). Lines without content are left out.
     #[must_use]
     pub fn summary(&self, off: &[String]) -> Vec<(&'static str, String)> {
         let mut lines = vec![
@@ -340,41 +376,41 @@ impl Exposure {
             ("Operations", by_frequency(&self.operations)),
             ("Reached", by_frequency(&self.coverage)),
         ];
-        lines.extend(off.iter().map(|sentence| ("Not tested", sentence.clone())));
-        lines.push(("Not tested", self.never_happened(off)));
+        lines.extend(self.not_tested(off).into_iter().map(|sentence| ("Not tested", sentence)));
         lines.retain(|(_, text)| !text.is_empty());
         lines
     }
 
-    /// A sentence about all that is declared or set, but that no run with a verdict has had. It
-    /// leaves out what the sentences `off` name already. Empty if nothing remains.
-    fn never_happened(&self, off: &[String]) -> String {
-        let mut missing = Vec::new();
-        for search in self.unknown_searches.keys().chain(self.searches.keys()) {
-            let noun = search.noun().to_owned();
-            if self.searches.get(search).is_none_or(|runs| *runs == 0) && !missing.contains(&noun) {
-                missing.push(noun);
-            }
-        }
+    /// The sentences `off` about the scenario, and then those about what the runs have lacked.
+    #[must_use]
+    pub fn not_tested(&self, off: &[String]) -> Vec<String> {
+        off.iter().cloned().chain(self.omissions().iter().map(Omission::to_string)).collect()
+    }
+
+    /// All that is declared or set, but that no run with a verdict has had.
+    fn omissions(&self) -> Vec<Omission> {
+        let searches: BTreeSet<_> =
+            self.unknown_searches.keys().chain(self.searches.keys()).collect();
+        let lacks = |search: &&Search| self.searches.get(search).is_none_or(|runs| *runs == 0);
+        let mut missing: Vec<_> =
+            searches.into_iter().filter(lacks).copied().map(Part::Search).collect();
         if !self.actions.is_empty() && self.actions.values().all(|count| *count == 0) {
-            missing.push("actions".to_owned());
+            missing.push(Part::Actions);
         }
-        missing.retain(|noun| !off.iter().any(|sentence| sentence.contains(noun)));
 
         for (name, words) in &self.settings {
-            missing.extend(never_counted(words).map(|word| format!("`{name}` {word}")));
+            if self.setting_reads.get(name) != Some(&0) {
+                missing.extend(never_counted(words).map(|word| Part::Value(name.clone(), word)));
+            }
         }
-        missing.extend(never_counted(&self.timers).map(|kind| match kind {
-            "" => "the nodes' timer".to_owned(),
-            _ => format!("the timer `{kind}`"),
-        }));
-        missing
-            .extend(never_counted(&self.invariants).map(|name| format!("the invariant `{name}`")));
+        missing.extend(never_counted(&self.fault_points).map(Part::FaultPoint));
+        missing.extend(never_counted(&self.timers).map(Part::Timer));
+        missing.extend(never_counted(&self.invariants).map(Part::Invariant));
 
-        if missing.is_empty() {
-            return String::new();
-        }
-        format!("{}: in no run with a verdict", join_list(missing))
+        let unread = never_counted(&self.setting_reads).map(Part::Setting);
+        let omissions =
+            [Omission::of(unread, Reason::NeverRead), Omission::of(missing, Reason::NeverHappened)];
+        omissions.into_iter().flatten().collect()
     }
 
     /// Describes the numbers of stepped and timed runs. The other searches are subsets of those.
@@ -419,7 +455,8 @@ impl Exposure {
     /// A list such as `pre-vote: 26 on, 24 off`, with numbers of runs.
     fn settings_in_words(&self) -> String {
         let phrase = |(name, values)| format!("{name}: {}", by_frequency(values));
-        self.settings.iter().map(phrase).collect::<Vec<_>>().join("; ")
+        let read = self.settings.iter().filter(|(_, values)| values.values().any(|runs| *runs > 0));
+        read.map(phrase).collect::<Vec<_>>().join("; ")
     }
 
     /// Describes the faults that were injected, and their effects.
@@ -505,8 +542,8 @@ const fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
-fn never_counted(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = &str> {
-    counts.iter().filter(|(_, count)| **count == 0).map(|(name, _)| name.as_str())
+fn never_counted(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = String> {
+    counts.iter().filter(|(_, count)| **count == 0).map(|(name, _)| name.clone())
 }
 
 fn add_counts<K: Clone + Ord>(sum: &mut BTreeMap<K, u64>, counts: &BTreeMap<K, u64>) {

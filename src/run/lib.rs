@@ -30,6 +30,7 @@ pub mod shard;
 pub mod state;
 mod stop;
 pub mod systems;
+pub mod untested;
 pub mod variations;
 mod verdict;
 pub mod warnings;
@@ -45,9 +46,8 @@ use elara_base::system::SystemConfig;
 use elara_base::trace::Endpoint;
 use elara_base::words::Words;
 use elara_checkers::PANIC;
-use elara_checkers::invariant::NO_GROWTH;
 use elara_checkers::registry::DURABILITY;
-use elara_checkers::{Property, When};
+use elara_checkers::{Property, ViolationKind, When};
 use elara_scenario::expectations::Expectation;
 use elara_scenario::{Scenario, ScenarioError};
 use elara_simulation::Simulation;
@@ -61,7 +61,7 @@ pub use crate::checker_selection::broken_rules;
 use crate::experiment::Experiment;
 pub use crate::experiment::search::searches_off;
 pub use crate::experiment::unused::not_tested;
-pub use crate::experiment::{expand, survives_steps};
+pub use crate::experiment::{QUIET_SEED, expand, has_quiet_seed, survives_steps};
 use crate::options::RunOptions;
 use crate::overview::RunContext;
 use crate::report::{RunReport, StopCause};
@@ -161,9 +161,9 @@ pub fn run_until(
     run_valid(system, scenario, options, stop)
 }
 
-/// Like [`run_until`], but records everything needed to explain a failure, so the nodes print their
-/// output and hit their breakpoints only once (twice if the sandbox must first initialise their
-/// lazy statics). If the trace overflows, the run is repeated without a trace.
+/// Like [`run_until`], for a replay. It records everything needed to explain a failure, so the nodes
+/// print their output and hit their breakpoints only once (twice if the sandbox must first
+/// initialise their lazy statics). If the trace overflows, the run is repeated without a trace.
 ///
 /// # Errors
 /// As [`run_on`].
@@ -173,6 +173,7 @@ pub fn run_explained(
     options: &RunOptions,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<RunReport, RunError> {
+    let options = &RunOptions { is_replay: true, ..options.clone() };
     let run = run_until(system, scenario, &options.clone().explained(), stop)?;
     if run.was_stopped_by(StopCause::Trace) && !options.keep_trace {
         return run_until(system, scenario, options, stop);
@@ -281,7 +282,7 @@ fn note_missing_actions(system: &dyn System, load_began: Option<Instant>, run: &
             continue;
         };
 
-        let is_stuck = invariant.needs_load() && violation.message.contains(NO_GROWTH);
+        let is_stuck = invariant.needs_load() && violation.found.kind == ViolationKind::Liveness;
         let is_false = invariant.property.when == When::Eventually && !invariant.needs_load();
         let is_after_load = load_began.is_some_and(|began| began.as_nanos() < violation.at_ns);
         let note = if is_stuck && !has_actions {
@@ -468,8 +469,11 @@ fn simulate<T>(
     }
 
     let unworkable_setting = warnings::first_unworkable_setting(scenario, config);
+    let measures = system.invariants().iter().filter(|invariant| invariant.needs_load());
     let context = RunContext {
         scenario,
+        config,
+        measures: measures.map(|invariant| invariant.property).collect(),
         seed,
         without,
         annotations: &options.annotations,

@@ -56,6 +56,10 @@ pub struct RunOptions {
     /// Whether the report has the real cost of the programs, which differs between equal runs.
     #[doc(hidden)]
     pub measures_usage: bool,
+    /// Whether this is the run that a user has asked to see again. Its beginning and its end are
+    /// marked in the output of the user's code.
+    #[doc(hidden)]
+    pub is_replay: bool,
     /// Updated during the run.
     #[doc(hidden)]
     pub progress: Progress,

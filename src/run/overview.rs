@@ -9,6 +9,7 @@ use std::ops::Range;
 use elara_base::book::lesson::Lesson;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
+use elara_base::system::SystemConfig;
 use elara_base::trace::FaultKind;
 use elara_base::words::format_duration;
 use elara_checkers::registry::{PANIC, PROGRESS};
@@ -32,6 +33,10 @@ use crate::warnings::Warning;
 pub(super) struct RunContext<'a> {
     /// The expanded scenario. Its `faults` lack those that a swarm adds during the run.
     pub scenario: &'a Scenario,
+    /// The settings that the nodes have got.
+    pub config: &'a SystemConfig,
+    /// The properties that a measure must grow under load.
+    pub measures: Vec<Property>,
     pub seed: u64,
     pub without: Vec<String>,
     pub annotations: &'a Annotations,
@@ -68,6 +73,7 @@ pub(super) fn report(mut context: RunContext<'_>, mut outcome: Outcome) -> RunRe
         broken,
         unworkable_setting: context.unworkable_setting,
         has_nemesis: !context.possible_kinds.is_empty(),
+        measures: &context.measures,
     };
     let judged = judge(&circumstances, violations(&outcome, &overview));
 
@@ -76,8 +82,9 @@ pub(super) fn report(mut context: RunContext<'_>, mut outcome: Outcome) -> RunRe
     let coverage_points = coverage_points.chain(outcome.declared_coverage_points.iter().copied());
     let never_reached = coverage_points.filter(|point| !outcome.coverage.contains_key(point));
 
-    let exposure =
+    let mut exposure =
         Exposure::of(scenario, &overview, &context.possible_kinds, &context.searches, &outcome);
+    exposure.discount_unread_settings(&scenario.system.description, context.config);
 
     RunReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),

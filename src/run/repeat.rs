@@ -95,6 +95,7 @@ impl<'a> Repeater<'a> {
         if run.is_partial() {
             second.stopped.clone_from(&run.stopped);
             second.unknown_because.clone_from(&run.unknown_because);
+            second.idle_reasons.clone_from(&run.idle_reasons);
         }
         Ok(Repetition::Same(with_annotations_of(run, second)))
     }
@@ -135,6 +136,9 @@ impl<'a> Repeater<'a> {
         if replay.digest == recorded.digest || replay.is_partial() {
             return Ok(None);
         }
+        if recorded.digest.is_empty() {
+            return Ok(Some(ReplayMismatch::Changed("that one has ended the process".into())));
+        }
 
         // Rule out nondeterminism first. If a change is known, one repetition is enough for that.
         let change = self.change_since(replay, recorded);
@@ -154,7 +158,10 @@ impl<'a> Repeater<'a> {
             Some(change) => ReplayMismatch::Changed(change),
             None if knows_code => ReplayMismatch::Unexplained,
             None => ReplayMismatch::Changed(
-                "the run is the same each time, so the code has changed".into(),
+                "the run is the same each time, so the code has changed, or it uses a value that \
+                 differs between processes, such as the order of a `HashSet` that was built before \
+                 the run"
+                    .into(),
             ),
         }))
     }
@@ -181,6 +188,7 @@ impl<'a> Repeater<'a> {
             without: run.without.clone(),
             annotations: run.overview.annotations.clone(),
             stops_at_wrong_answer: run.overview.stops_at_wrong_answer,
+            is_replay: false,
             // A run that was interrupted must end at the same event again.
             events_max: if run.is_partial() { Some(run.events) } else { options.events_max },
             ..options.clone()

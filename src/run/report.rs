@@ -18,7 +18,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, HostProfile};
 use elara_base::trace::{Endpoint, Event, Health};
-use elara_base::words::Words;
+use elara_base::words::{Words, join_list};
 use elara_checkers::metrics::Metrics;
 use elara_checkers::{CheckerOptions, FigureValue, Property, Severity, Violation};
 use elara_scenario::expectations::FailureId;
@@ -33,7 +33,7 @@ use elara_workloads::Workload;
 use elara_workloads::level::Level;
 use serde::{Deserialize, Serialize};
 
-pub use crate::exposure::Exposure;
+pub use crate::exposure::{Exposure, Search};
 pub use crate::notices::NoticeReport;
 use crate::programs::RunInputs;
 pub use crate::stop::{Busy, BusyAction, EarlyStop, StopCause};
@@ -70,6 +70,10 @@ pub struct RunReport {
     pub withdrawn: Vec<ViolationReport>,
     /// Reasons why the verdict is unknown, and checkers that could not decide.
     pub unknown_because: Vec<String>,
+    /// The positions of those reasons which only say that there was nothing to check.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub idle_reasons: Vec<usize>,
     /// Limits of an Ok, as clauses: a node that is lost for good, or a level that is switched off.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub caveats: Vec<String>,
@@ -222,6 +226,23 @@ impl RunReport {
     #[doc(hidden)]
     pub fn difference_notice(&self) -> Option<String> {
         Some(crate::repeat::difference_notice(self.seed, self.difference.as_ref()?))
+    }
+
+    /// A sentence about the known failures that come before a new one, and so may have caused it.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn earlier_known_notice(&self) -> Option<String> {
+        let new = self.violations.iter().find(|found| found.status == ViolationStatus::Counts)?;
+        let earlier = self.violations.iter().filter(|found| found.at_ns <= new.at_ns);
+        let names = earlier.filter_map(|found| match &found.status {
+            ViolationStatus::Known(name) => Some(format!("`{name}` ({})", found.checker)),
+            _ => None,
+        });
+
+        let names: Vec<String> = names.collect();
+        (!names.is_empty()).then(|| {
+            format!("It follows the known failure {}, which may be its cause.", join_list(names))
+        })
     }
 
     /// The time after the faults at which clients began to read all data back; `Instant::MAX` if

@@ -2,10 +2,12 @@
 
 use elara_base::primitives::printable::printable_line;
 use elara_base::words::count_of;
-use elara_scenario::expectations::{FailureId, FailureRate};
+use elara_base::words::log_lines::masked;
+use elara_checkers::PANIC;
+use elara_scenario::expectations::{FailureId, FailureRate, RecordedFailure};
 use serde::Serialize;
 
-use crate::report::{RunReport, RunVerdict};
+use crate::report::{RunReport, RunVerdict, ViolationReport};
 
 /// With fewer checked variations than this, the verdict is *unknown*.
 const CHECKED_MIN: u64 = 10;
@@ -25,7 +27,8 @@ pub enum Recurrence {
     /// It is another failure.
     Other,
     /// It differs only in a position within one source file. The signature of a Rust panic is its
-    /// position, which any edit above it changes. But it may also be another panic in that file.
+    /// position, which any edit above it changes. But it may also be another panic with the same
+    /// words.
     Moved,
     /// It is the recorded failure.
     Same,
@@ -35,8 +38,14 @@ impl Recurrence {
     /// Compares the recorded failure with the run's most similar violation. `None` if the run has
     /// no conclusive violation.
     #[must_use]
-    pub fn in_run(run: &RunReport, recorded: &FailureId) -> Option<Self> {
-        run.conclusive_violations().map(|found| Self::of(&found.failure_id(), recorded)).max()
+    pub fn in_run(run: &RunReport, recorded: &RecordedFailure) -> Option<Self> {
+        let compare = |found: &ViolationReport| match Self::of(&found.failure_id(), &recorded.id) {
+            Self::Moved if recorded.message.is_some() && recorded.message != panic_words(found) => {
+                Self::Other
+            }
+            recurrence => recurrence,
+        };
+        run.conclusive_violations().map(compare).max()
     }
 
     fn of(found: &FailureId, recorded: &FailureId) -> Self {
@@ -64,6 +73,15 @@ impl Recurrence {
             }
         }
     }
+}
+
+/// The words of a panic that are the same in all its runs: its first line without numbers, up to
+/// the first text, list or structure. `None` for another violation.
+#[must_use]
+pub fn panic_words(violation: &ViolationReport) -> Option<String> {
+    let said = violation.found.said.as_ref().filter(|_| violation.property == PANIC)?;
+    let words = said.split(['\n', '"', '[', '{']).next().unwrap_or_default();
+    Some(printable_line(masked(words, &[]).trim_end(), QUOTED_MAX))
 }
 
 /// Reduces each position such as `src/node.rs:12:5` to the name of its file. The folder is removed

@@ -14,8 +14,9 @@ mod tests;
 
 use elara_base::node::hosted::PANICKED;
 use elara_base::primitives::sorted::SortedSet;
+use elara_base::trace::FaultKind;
 use elara_base::words::count_of;
-use elara_checkers::{Verdict, Violation, ViolationKind, When};
+use elara_checkers::{PANIC, Property, Verdict, Violation, ViolationKind, When};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Expectation;
 use elara_simulation::outcome::Outcome;
@@ -44,6 +45,8 @@ pub(super) struct Circumstances<'a> {
     /// A setting with which even a correct system may never answer.
     pub unworkable_setting: Option<Warning>,
     pub has_nemesis: bool,
+    /// The properties that a measure must grow under load.
+    pub measures: &'a [Property],
 }
 
 /// Returns a report with the verdict, its reasons and the checkers' results, and nothing else.
@@ -215,13 +218,21 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
     }
 
     // A sweep tolerates some unknown runs if chance explains all of their gaps.
-    report.unknown_because.append(&mut gaps::of(scenario, outcome, overview));
-    let misses = gaps::count_chance_misses(outcome, overview);
+    gaps::add(report, scenario, outcome, overview);
+    let misses = gaps::count_chance_misses(outcome, overview, run.measures);
     if misses > 0 && misses == report.unknown_because.len() {
         report.tolerance = Tolerance::Minority;
     }
 
     if report.violations.is_empty() {
+        // Without any other check, the assertions of a user's handlers are the test.
+        let has_handlers = !outcome.message_counts.is_empty()
+            || outcome.timer_counts.iter().any(|(_, count)| *count > 0)
+            || overview.faults.iter().any(|span| span.fault.kind() == FaultKind::Action);
+        if !has_checked && scenario.has_own_nodes() && has_handlers {
+            report.held.push(PANIC.name.to_owned());
+            has_checked = true;
+        }
         mark_unknown_if_vacuous(report, run, has_checked);
     }
 }
@@ -237,6 +248,7 @@ fn mark_unknown_if_vacuous(report: &mut RunReport, run: &Circumstances<'_>, has_
         if report.unknown_because.is_empty() {
             report.tolerance = Tolerance::Minority;
         }
+        report.idle_reasons.push(report.unknown_because.len());
         report.unknown_because.push(reason);
     }
     if !report.unknown_because.is_empty() {

@@ -35,7 +35,7 @@ mod fatal;
 mod overrides;
 mod real_files;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::hash::{BuildHasher, RandomState};
 use std::hint::black_box;
 use std::panic::resume_unwind;
@@ -54,6 +54,7 @@ use scoped_tls_hkt::scoped_thread_local;
 pub use crate::escapes::{Escape, EscapeSite};
 use crate::fatal::Watch;
 pub use crate::fatal::end_process;
+use crate::real_files::FileUse;
 
 /// The stack of a run. Futures are large in a debug build.
 const STACK_BYTES: usize = 16 << 20;
@@ -111,6 +112,8 @@ pub struct Usage {
     pub has_drawn: bool,
     /// The first escapes of each kind that were not refused.
     pub escapes: Vec<EscapeSite>,
+    /// The first real file that the nodes have both changed and read.
+    pub state_file: Option<PathBuf>,
 }
 
 /// The state of a run, on its thread.
@@ -134,6 +137,9 @@ struct Run<'a> {
     /// clock is ahead by that much, so that no timer fires early.
     skipped: Cell<Duration>,
     escapes: RefCell<Vec<EscapeSite>>,
+    /// The real files that unconfined nodes have used, and the first one that holds their state.
+    files: RefCell<SortedMap<PathBuf, FileUse>>,
+    state_file: OnceCell<PathBuf>,
     /// Set within [`confined`].
     runtime: Cell<Option<Runtime>>,
     refused: RefCell<Option<EscapeSite>>,
@@ -199,6 +205,8 @@ fn on_thread(seed: u64, fixtures: &[PathBuf], watch: &Watch, run: impl FnOnce())
         waited_in_turn: Cell::default(),
         skipped: Cell::default(),
         escapes: RefCell::default(),
+        files: RefCell::default(),
+        state_file: OnceCell::new(),
         runtime: Cell::default(),
         refused: RefCell::default(),
         has_unwound: Cell::default(),
@@ -206,7 +214,7 @@ fn on_thread(seed: u64, fixtures: &[PathBuf], watch: &Watch, run: impl FnOnce())
     RUN.set(&state, || turns.track(|| overrides::with_signal_handlers(run)));
 
     let has_drawn = state.has_drawn.get() || turns.has_built_maps();
-    Usage { has_drawn, escapes: state.escapes.take() }
+    Usage { has_drawn, escapes: state.escapes.take(), state_file: state.state_file.get().cloned() }
 }
 
 /// Calls `use_run` on the thread of a run; `None` on another thread.

@@ -17,6 +17,7 @@ use std::cell::Cell;
 use std::ffi::{CStr, OsStr};
 use std::hash::RandomState;
 use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicPtr, AtomicU32, Ordering};
 use std::time::Duration;
@@ -25,7 +26,7 @@ use std::{mem, ptr, slice};
 use libc::{c_char, c_int, c_long, c_uint, c_void, timespec};
 
 use crate::fatal::Fatality;
-use crate::real_files::may_read;
+use crate::real_files::{FileUse, may_read};
 use crate::{Escape, PROCESS_ID, PROCESSORS, Run, STACK_BYTES, end_process, in_turn, on_run};
 
 const EXIT: &str = "calls `exit`, which would end all tests; use `ctx.stop` in a `Node`, and \
@@ -174,12 +175,12 @@ overrides! {
         directory: c_int, path: *const c_char, flags: c_int, mask: c_uint, found: *mut c_void
     ) -> c_int {
         // SAFETY: the caller provides a path, or null to ask whether the function exists.
-        unsafe { deny_open(directory, path, libc::O_RDONLY) }
+        unsafe { deny_open(directory, path, libc::O_PATH) }
     }
 
     fn access(path: *const c_char, mode: c_int) -> c_int {
         // SAFETY: the caller provides a path.
-        unsafe { deny_open(libc::AT_FDCWD, path, libc::O_RDONLY) }
+        unsafe { deny_open(libc::AT_FDCWD, path, libc::O_PATH) }
     }
 
     fn opendir(path: *const c_char) -> *mut c_void {
@@ -235,11 +236,13 @@ overrides! {
         from_directory: c_int, from: *const c_char, to_directory: c_int, to: *const c_char,
         flags: c_int
     ) -> c_int {
-        deny_change()
+        // SAFETY: the caller provides a path.
+        unsafe { deny_open(to_directory, to, libc::O_WRONLY) }
     }
 
     fn rename(from: *const c_char, to: *const c_char) -> c_int {
-        deny_change()
+        // SAFETY: the caller provides a path.
+        unsafe { deny_open(libc::AT_FDCWD, to, libc::O_WRONLY) }
     }
 
     fn unlink(path: *const c_char) -> c_int {
@@ -380,13 +383,24 @@ unsafe fn deny_open(directory: c_int, path: *const c_char, flags: c_int) -> Opti
     if !is_in_turn() || path.is_null() {
         return None;
     }
-    if flags & (libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT) != 0 {
+
+    // SAFETY: it is not null, so it ends with a zero.
+    let path = Path::new(OsStr::from_bytes(unsafe { CStr::from_ptr(path) }.to_bytes()));
+    let file_use = FileUse {
+        reads: flags & (libc::O_WRONLY | libc::O_PATH) == 0,
+        looks_up: flags & libc::O_PATH != 0,
+        changes: flags & (libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT) != 0,
+        creates: flags & (libc::O_CREAT | libc::O_APPEND) == libc::O_CREAT,
+    };
+    // A file without a name cannot be found again after a crash.
+    if flags & libc::O_TMPFILE != libc::O_TMPFILE {
+        in_turn(|run| run.note_file_use(directory, path, file_use));
+    }
+    if file_use.changes {
         return deny_change();
     }
 
-    // SAFETY: it is not null, so it ends with a zero.
-    let path = OsStr::from_bytes(unsafe { CStr::from_ptr(path) }.to_bytes());
-    let is_allowed = in_turn(|run| may_read(run, directory, path.as_ref()))?;
+    let is_allowed = in_turn(|run| may_read(run, directory, path))?;
     (!is_allowed).then(|| fail_with_errno(libc::ENOENT))
 }
 

@@ -1,6 +1,7 @@
-//! Decides which real files a node may read.
+//! Decides which real files a node may read, and finds those in which it keeps state.
 //!
-//! A node that looks for its log on the real disk finds none, and so never tests its recovery.
+//! A node that looks for its log on the real disk finds none, and so never tests its recovery. One
+//! that also writes it there survives every crash, because no fault reaches that file.
 
 use std::ffi::c_int;
 use std::path::{self, Component, Path, PathBuf};
@@ -20,6 +21,53 @@ const HIDDEN_FILES: [&str; 2] = ["/proc/cpuinfo", "/proc/self/cgroup"];
 static PROGRAM_FOLDER: LazyLock<Option<PathBuf>> =
     LazyLock::new(|| Some(env::current_exe().ok()?.parent()?.to_owned()));
 
+/// What one call, or all calls of a run, do with a real file.
+#[derive(Clone, Copy, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub(crate) struct FileUse {
+    /// It is opened for reading.
+    pub reads: bool,
+    /// Its existence or its metadata is read.
+    pub looks_up: bool,
+    /// It is opened for writing, or replaced.
+    pub changes: bool,
+    /// It is created, and not for appending.
+    pub creates: bool,
+}
+
+impl FileUse {
+    /// Whether the nodes can learn from the file what they have done before. A logger never reads
+    /// its file, and looks it up only to rotate what it has appended.
+    const fn holds_state(self) -> bool {
+        (self.changes && self.reads) || (self.creates && self.looks_up)
+    }
+}
+
+impl Run<'_> {
+    /// Notes a use of a real file by the running turn, and whether that file now holds state.
+    pub(crate) fn note_file_use(&self, directory: c_int, path: &Path, file_use: FileUse) {
+        let is_of_node = self.turns.is_acting() && !self.is_confined() && !thread::panicking();
+        if !is_of_node || path.as_os_str().is_empty() || self.state_file.get().is_some() {
+            return;
+        }
+        let path = absolute_path(directory, path);
+        // A device keeps nothing. /dev/shm is a file system.
+        if path.parent() == Some(Path::new("/dev")) || path.starts_with("/proc") {
+            return;
+        }
+
+        let mut files = self.files.borrow_mut();
+        let all = files.entry(path.clone()).or_default();
+        all.reads |= file_use.reads;
+        all.looks_up |= file_use.looks_up;
+        all.changes |= file_use.changes;
+        all.creates |= file_use.creates;
+        if all.holds_state() {
+            self.state_file.get_or_init(|| path);
+        }
+    }
+}
+
 /// Whether the running turn may read this real path. Files that reveal the number of processors are
 /// hidden. Any path but those of the system and of the test's fixtures is an escape. A relative
 /// path starts at the open `directory`, as in openat(2).
@@ -29,9 +77,7 @@ pub(crate) fn may_read(run: &Run<'_>, directory: c_int, path: &Path) -> bool {
         return true;
     }
 
-    // `AT_FDCWD` has no such link, so the path then stays relative to the working directory.
-    let base = fs::read_link(format!("/proc/self/fd/{directory}")).unwrap_or_default();
-    let absolute = normalized(&base.join(path));
+    let absolute = absolute_path(directory, path);
     if HIDDEN_FILES.iter().any(|hidden| absolute == Path::new(hidden)) {
         return false;
     }
@@ -63,6 +109,13 @@ fn is_fixture(path: &Path, fixtures: &[PathBuf]) -> bool {
     // The path of an open directory has its symbolic links resolved.
     let resolved = fixtures.iter().filter_map(|fixture| fixture.canonicalize().ok());
     as_named.chain(resolved).chain(PROGRAM_FOLDER.clone()).any(|root| path.starts_with(root))
+}
+
+/// The absolute form of a path that starts at the open `directory`.
+fn absolute_path(directory: c_int, path: &Path) -> PathBuf {
+    // `AT_FDCWD` has no such link, so the path then stays relative to the working directory.
+    let base = fs::read_link(format!("/proc/self/fd/{directory}")).unwrap_or_default();
+    normalized(&base.join(path))
 }
 
 /// The absolute path, without `..`.

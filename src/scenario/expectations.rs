@@ -137,7 +137,9 @@ impl fmt::Display for FailureId {
 pub struct RecordedFailure {
     /// Its checker and its signature.
     pub id: FailureId,
-    /// The digest of the run.
+    /// The words of its panic, which tell it from others after an edit has moved it.
+    pub message: Option<String>,
+    /// The digest of the run; empty if the run has ended the process.
     pub digest: String,
     /// The version of elara that found it.
     pub elara: String,
@@ -373,6 +375,8 @@ impl Object for RecordedFailure {
         keys.key("checker", "the checker that found it").required(&mut self.id.checker, name);
         keys.key("signature", "what tells it from other failures of that checker")
             .omit_none(&mut self.id.signature, TEXT);
+        keys.key("message", "the words of its panic, without values")
+            .omit_none(&mut self.message, TEXT);
         keys.key("digest", "the digest of the run").required(&mut self.digest, TEXT);
         keys.key("elara", "the version of elara that found it").required(&mut self.elara, TEXT);
         keys.key("command", "the command that found it").required(&mut self.command, TEXT);

@@ -15,19 +15,26 @@ pub struct KnownFailure {
     pub name: String,
     /// The checker that finds it.
     pub checker: String,
-    /// A valid regular expression that matches in the violation's message; `None`: any message.
+    /// A valid regular expression that matches in what the code has said; `None`: any violation.
     pub matching: Option<&'static str>,
     /// A valid regular expression for a line that some node must have logged since its last start.
     pub log: Option<&'static str>,
 }
 
 impl KnownFailure {
-    /// Whether a violation has the checker and the message of this failure.
+    /// Whether a violation is this failure. `said` is the text of the code under test, and `place`
+    /// the position of a panic. Only a pattern that names a Rust file sees that position, so that
+    /// `log` does not match each panic in `log.rs`.
     #[must_use]
-    pub fn matches(&self, checker: &str, message: &str) -> bool {
-        let is_in_message =
-            |pattern| Regex::new(pattern).is_ok_and(|regex| regex.is_match(message));
-        self.checker == checker && self.matching.is_none_or(is_in_message)
+    pub fn matches(&self, checker: &str, said: &str, place: Option<&str>) -> bool {
+        let is_in_text = |pattern: &str| {
+            let text = match place {
+                Some(place) if pattern.contains(".rs") => &format!("{said}, at {place}"),
+                _ => said,
+            };
+            Regex::new(pattern).is_ok_and(|regex| regex.is_match(text))
+        };
+        self.checker == checker && self.matching.is_none_or(is_in_text)
     }
 }
 
@@ -49,7 +56,7 @@ impl Object for KnownFailure {
         keys.key("checker", "the checker that finds it")
             .synonyms(&["violation"])
             .required(&mut self.checker, CHECKER);
-        keys.key("matching", "a regular expression that matches in the violation's message")
+        keys.key("matching", "a regular expression for what the code has said, such as its error")
             .synonyms(&["message", "pattern"])
             .optional(&mut self.matching, EXPRESSION);
         keys.key("log", "a regular expression for a line that a node has logged since its start")

@@ -350,11 +350,12 @@ impl Observer {
             self.outcome.mistake = Some(message.clone());
         }
 
+        let said = Text::quotation(message);
         let at_location = location.as_ref().map(|location| format!(", at {location}"));
         let message = Text::from(format!("{node} panicked: "))
             .quote(message)
             .quote(at_location.unwrap_or_default());
-        let violation = Violation::new(at, message);
+        let violation = Violation::new(at, message).quoting(said);
         let violation =
             Violation { signature: location.clone(), ends_run: true, dump, ..violation };
         self.outcome.add_violation(PANIC, violation, Novelty::New, self.stop_at.as_deref());

@@ -1,6 +1,7 @@
 //! The configuration of a system in one run.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::primitives::ids::{NodeId, Twins};
@@ -23,7 +24,21 @@ pub struct SystemConfig {
     fifo_tasks: bool,
     /// The real servers, and the number of their clients.
     deployment: Option<(Deployment, usize)>,
+    reads: SettingReads,
 }
+
+/// For each option and then each safeguard, whether a node has read it. All clones share it.
+#[derive(Clone, Debug)]
+struct SettingReads(Arc<[AtomicBool]>);
+
+/// Reading a configuration does not change it.
+impl PartialEq for SettingReads {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for SettingReads {}
 
 impl SystemConfig {
     /// Sets these options, and switches these patterns off. Other options have their defaults.
@@ -56,7 +71,9 @@ impl SystemConfig {
     /// The default options, with all patterns on.
     #[must_use]
     pub fn default_of(system: &Arc<Description>) -> Self {
+        let settings = system.options.len() + system.ablations.len();
         Self {
+            reads: SettingReads((0..settings).map(|_| AtomicBool::new(false)).collect()),
             system: Arc::clone(system),
             options: Vec::new(),
             off: Vec::new(),
@@ -227,6 +244,27 @@ impl SystemConfig {
             OptionValue::Nodes(nodes) => Some(&nodes[..]),
             _ => None,
         })
+    }
+
+    /// The name of each option and safeguard, and whether a node has read it from its
+    /// [`NodeConfig`](super::NodeConfig).
+    #[doc(hidden)]
+    pub fn setting_reads(&self) -> impl Iterator<Item = (&'static str, bool)> {
+        self.settings().map(|(name, is_read)| (name, is_read.load(Ordering::Relaxed)))
+    }
+
+    /// Notes that a node reads this setting.
+    pub(super) fn reading(&self, name: &str) -> &Self {
+        if let Some((_, is_read)) = self.settings().find(|(setting, _)| *setting == name) {
+            is_read.store(true, Ordering::Relaxed);
+        }
+        self
+    }
+
+    fn settings(&self) -> impl Iterator<Item = (&'static str, &AtomicBool)> {
+        let options = self.system.options.iter().map(|option| option.name);
+        let safeguards = self.system.ablations.iter().map(|safeguard| safeguard.name);
+        options.chain(safeguards).zip(self.reads.0.iter())
     }
 
     fn kind(&self, name: &str) -> Option<OptionKind> {

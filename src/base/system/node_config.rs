@@ -66,7 +66,7 @@ impl NodeConfig {
     #[must_use]
     #[track_caller]
     pub fn is_on(&self, name: &str) -> bool {
-        let description = &self.system.system;
+        let description = &self.system.reading(name).system;
         // A safeguard is on unless the scenario turns it off, as `--without` does. A switch is an
         // option with the values `on` and `off`.
         if description.ablations.iter().any(|safeguard| safeguard.name == name) {
@@ -86,7 +86,7 @@ impl NodeConfig {
     /// If the cluster has no such limit.
     #[must_use]
     pub fn limit(&self, name: &str) -> u64 {
-        self.system.number(name)
+        self.system.reading(name).number(name)
     }
 
     /// The value of a choice.
@@ -95,7 +95,7 @@ impl NodeConfig {
     /// If the cluster has no such choice.
     #[must_use]
     pub fn choice(&self, name: &str) -> &'static str {
-        self.system.word(name)
+        self.system.reading(name).word(name)
     }
 
     /// The value of a parameter that is a duration.
@@ -104,7 +104,7 @@ impl NodeConfig {
     /// If the cluster has no such parameter.
     #[must_use]
     pub fn duration(&self, name: &str) -> Duration {
-        self.system.duration(name)
+        self.system.reading(name).duration(name)
     }
 
     /// The value of a parameter that is a number.
@@ -113,7 +113,7 @@ impl NodeConfig {
     /// If the cluster has no such parameter.
     #[must_use]
     pub fn number(&self, name: &str) -> u64 {
-        self.system.number(name)
+        self.system.reading(name).number(name)
     }
 
     /// The value of a parameter that is a text.
@@ -122,7 +122,7 @@ impl NodeConfig {
     /// If the cluster has no such parameter.
     #[must_use]
     pub fn text(&self, name: &str) -> String {
-        self.system.text(name)
+        self.system.reading(name).text(name)
     }
 }
 

@@ -19,13 +19,7 @@ use elara_base::words::{format_duration, join_list};
 use crate::checker_set::BuiltInChecker;
 use crate::invariant::{Inspection, StateDump};
 use crate::run_state::RunState;
-use crate::{Awaited, Verdict, Violation};
-
-/// Why the checker had nothing to check, if each node's measure was `None`.
-pub const NO_MEASURE: &str = "no node had this measure under load";
-
-/// The words of a violation by which a measure that is stuck differs from one that panics.
-pub const NO_GROWTH: &str = "has not grown beyond";
+use crate::{Awaited, Verdict, Violation, ViolationKind};
 
 /// The measure of a node's memory; `None` if that node need not grow.
 pub(super) type Measure = dyn Fn(&dyn Any) -> Option<u64> + Send + Sync;
@@ -67,8 +61,10 @@ impl GrowthChecker {
         inspection: Inspection<'_>,
     ) -> Result<Option<u64>, Violation> {
         catch_unwind(AssertUnwindSafe(|| (self.measure)(memory))).map_err(|panic| {
-            let message = format!("`{}` panics for {node}: {}", self.name, panic_text(&*panic));
-            Violation { dump: (inspection.dump)(), ..Violation::new(inspection.moment.at, message) }
+            let said = panic_text(&*panic);
+            let message = format!("`{}` panics for {node}: {said}", self.name);
+            let violation = Violation::new(inspection.moment.at, message).quoting(said);
+            Violation { dump: (inspection.dump)(), ..violation }
         })
     }
 
@@ -85,13 +81,15 @@ impl GrowthChecker {
             None => "after the faults".to_owned(),
             Some(faults) => format!("while {faults}"),
         };
-        let message = format!(
-            "`{}` {NO_GROWTH} {} for {} under load {setting}",
-            self.name,
+        // The measures are all that the user's code says here.
+        let problem = format!(
+            "has not grown beyond {} for {} under load {setting}",
             join_list(stuck),
             format_duration(now.since(since))
         );
-        Err(Violation { dump: self.dump.take(), ..Violation::new(now, message) })
+        let violation = Violation::new(now, format!("`{}` {problem}", self.name));
+        let violation = violation.quoting(problem).with_kind(ViolationKind::Liveness);
+        Err(Violation { dump: self.dump.take(), ..violation })
     }
 }
 
@@ -140,6 +138,6 @@ impl BuiltInChecker for GrowthChecker {
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
-        Verdict::ok_if(self.has_grown, NO_MEASURE)
+        Verdict::ok_if(self.has_grown, "no node had this measure under load")
     }
 }

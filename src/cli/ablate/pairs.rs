@@ -110,7 +110,7 @@ fn run_with_all_patterns(
 
     Ok(RunsWithPattern {
         runs: sweep.runs,
-        violations: sweep.violations,
+        violations: sweep.failures.len() as u64,
         unknown: sweep.unknown,
         problem: first_problem(&sweep),
         not_deterministic: sweep.not_deterministic,
@@ -119,14 +119,20 @@ fn run_with_all_patterns(
 
 /// The first reason why a sweep is not as expected; empty if there is none.
 fn first_problem(sweep: &SweepReport) -> String {
+    if sweep.as_expected() {
+        return String::new();
+    }
+
     if let Some(cause) = sweep.causes.first() {
         return format!("seed {}: {}", cause.example.seed, cause.headline());
     }
     if let Some((seed, difference)) = sweep.differences.first_key_value() {
         return format!("seed {seed} is not deterministic: {difference}");
     }
-    let reason = sweep.untolerated_unknowns().min_by_key(|(_, reason)| reason.first_seed);
-    reason.map_or_else(String::new, |(text, reason)| format!("seed {}: {text}", reason.first_seed))
+    match sweep.untolerated_unknowns().min_by_key(|(_, reason)| reason.first_seed) {
+        Some((text, reason)) => format!("seed {}: {text}", reason.first_seed),
+        None => sweep.headline().text,
+    }
 }
 
 /// Runs seed after seed without some patterns, until one of the named checkers finds a violation.

@@ -2,9 +2,12 @@
 //!
 //! A *record* is a scenario file with the key `failure`, as `shrink` and `sweep --keep` write it.
 
+use std::path::Path;
+
 use elara_base::command_line::quoted;
 use elara_explore::failure::{failure_scenario, variation_file_name};
-use elara_explore::testing::{FOLDER, record_files};
+use elara_explore::records::{record_files, with_more_time, with_present_sizes};
+use elara_explore::testing::FOLDER;
 use elara_explore::variations::{
     VARIATIONS, Variations, search, second_bug_notice, vanished_failure,
 };
@@ -62,29 +65,54 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
             Terminal::print(&format!("== {}\n", job.name))?;
         }
 
-        let mut first = first_run(job, output, program)?;
-        let minimum_exit = compare_with_record(job, &mut first.report, program)?;
+        let (job, mut first, change) = run_fitted(job, output, program)?;
+        let job = &job;
+        compare_with_record(job, &mut first.report, change, program)?;
         // If the recorded failure no longer happens, variations must show that it is fixed.
-        let mut reported = match vanished_failure(&job.file(), &first.report) {
-            Some(failure) => report_variations(job, failure, first, output, program)?,
-            None => report_run(job, first, output, LogArguments::default(), program)?,
-        };
-        reported.exit = reported.exit.map(|exit| exit.more_severe(minimum_exit));
-        Ok(reported)
+        match vanished_failure(&job.file(), &first.report) {
+            Some(failure) => report_variations(job, failure, first, output, program),
+            None => report_run(job, first, output, LogArguments::default(), program),
+        }
     })
 }
 
-/// Prints how a replay differs from the failure that it should repeat. The command's exit code must
-/// be at least as severe as the returned one.
+/// Runs a job with the present sizes and timers of its cluster. Returns the job that has run, and a
+/// clause about its difference from the record if they have changed.
+fn run_fitted<'a>(
+    job: &Job<'a>,
+    output: &OutputArguments,
+    program: &Program<'_>,
+) -> Result<(Job<'a>, FirstRun, Option<String>), Failure> {
+    let mut job = job.clone();
+    let mut change = None;
+    let resized = with_present_sizes(&job.file());
+    if let Some((record, clause)) =
+        resized.map_err(|error| Failure::cannot_run(&job.name, &error))?
+    {
+        (job.scenario, change) = (record.scenario, Some(clause));
+    }
+
+    let mut first = first_run(&job, output, program)?;
+    if let Some((record, clause)) = with_more_time(job.system, &job.file(), &first.report) {
+        (job.scenario, job.options.annotations) = (record.scenario, record.annotations);
+        change = Some(clause);
+        first = first_run(&job, output, program)?;
+    }
+    Ok((job, first, change))
+}
+
+/// Prints how a replay differs from the failure that it should repeat. `change` is a known reason.
+/// If nothing explains a difference, the run is marked as not deterministic.
 fn compare_with_record(
     job: &Job<'_>,
     run: &mut RunReport,
+    change: Option<String>,
     program: &Program<'_>,
-) -> Result<Exit, Failure> {
+) -> Result<(), Failure> {
     let name = &job.name;
     let terminal = &program.terminal;
     if run.is_partial() {
-        return Ok(Exit::Unknown);
+        return Ok(());
     }
 
     // A plain seed has no record to compare with, so only warn that its run may have changed.
@@ -101,19 +129,23 @@ fn compare_with_record(
                  recorded",
             );
         }
-        return Ok(Exit::AsExpected);
+        return Ok(());
     };
 
     let mismatch = repeater(job)
         .replay_mismatch(run, recorded)
         .map_err(|error| Failure::cannot_run(name, &error))?;
+    let mismatch = mismatch.map(|found| match (found, change) {
+        (ReplayMismatch::Changed(_), Some(change)) => ReplayMismatch::Changed(change),
+        (found, _) => found,
+    });
     if let Some(reason) = &mismatch {
         terminal.notice(&format!("this is not the run that {name} records: {reason}"));
     } else if let Some(changes) = changed_inputs(run) {
         terminal.notice(&format!("this is the recorded run, although {changes}"));
     }
     // Tell the user if the run fails, but with another failure than the recorded one.
-    if run.fails() && Recurrence::in_run(run, &recorded.id) == Some(Recurrence::Other) {
+    if run.fails() && Recurrence::in_run(run, recorded) == Some(Recurrence::Other) {
         terminal.notice(&Recurrence::Other.verdict("the recorded run fails", &recorded.id));
     }
 
@@ -122,12 +154,10 @@ fn compare_with_record(
         terminal.notice(&notice);
     }
 
-    Ok(match mismatch {
-        None | Some(ReplayMismatch::Changed(_)) => Exit::AsExpected,
-        Some(ReplayMismatch::NotDeterministic | ReplayMismatch::Unexplained) => {
-            Exit::NotDeterministic
-        }
-    })
+    if matches!(mismatch, Some(ReplayMismatch::Unexplained)) {
+        run.difference = Some(format!("one is this replay, and the other is recorded in {name}"));
+    }
+    Ok(())
 }
 
 /// Checks whether a recorded failure that now passes is really fixed: runs variations of it, such
@@ -163,13 +193,13 @@ fn report_variations(
 
     let failing = RunReport { replay: job.command.clone(), ..failing };
     let record = failure_scenario(&variation, &failing).expect("the variation has failed");
-    let file = format!("{FOLDER}/{}", variation_file_name(job.name.as_ref(), &failing));
-    let saved = files::create_folder(FOLDER.as_ref())
-        .and_then(|()| program.write_scenario(file.as_ref(), &record));
+    let path = Path::new(FOLDER).join(variation_file_name(job.name.as_ref(), &failing));
+    let saved = program.save_record(&path, &record.scenario, &record.to_json());
+    let saved = saved.map(|path| path.display().to_string());
     // Without the new file, the same command finds the variation again.
-    let name = if saved.is_ok() { &file } else { &job.name };
-    program.terminal.notice(&match saved {
-        Ok(()) => format!("the first failing variation is recorded in {file}"),
+    let name = saved.as_ref().unwrap_or(&job.name);
+    program.terminal.notice(&match &saved {
+        Ok(file) => format!("the first failing variation is recorded in {file}"),
         Err(failure) => format!("the failing variation was not recorded: {failure}"),
     });
 

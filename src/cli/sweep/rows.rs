@@ -103,8 +103,16 @@ impl RowFile {
     }
 
     /// Writes one sweep as a JSON object, and several as a list of them.
-    pub fn write_json(&self, reports: &[SweepReport], out: &mut dyn Write) -> io::Result<()> {
-        let document = |(sweep, report)| Document { report, rows: SweepRows { file: self, sweep } };
+    pub fn write_json<'a>(
+        &'a self,
+        reports: &'a [SweepReport],
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
+        let document = |(sweep, report): (_, &'a SweepReport)| Document {
+            verdict: report.judgement().name(),
+            report,
+            rows: SweepRows { file: self, sweep },
+        };
         match &reports.iter().enumerate().map(document).collect::<Vec<_>>()[..] {
             [one] => serde_json::to_writer_pretty(&mut *out, one),
             many => serde_json::to_writer_pretty(&mut *out, many),
@@ -126,6 +134,7 @@ impl RowFile {
 
 #[derive(Serialize)]
 struct Document<'a> {
+    verdict: &'static str,
     #[serde(flatten)]
     report: &'a SweepReport,
     rows: SweepRows<'a>,

@@ -9,7 +9,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::Stage;
 use elara_diagnosis::subject::{Complaint, StateResult, StateVerdict};
 use elara_run::options::RunOptions;
-use elara_run::report::{NO_UPDATE, RunReport, ViolationReport};
+use elara_run::report::{RunReport, ViolationReport};
 use elara_scenario::Scenario;
 use elara_simulation::outcome::NodePowerLoss;
 
@@ -105,14 +105,9 @@ pub fn complaint(run: &RunReport, found: &ViolationReport, message: &str) -> Com
 /// The reason why a run without a violation does not show that the system has recovered. A run that
 /// is cut short leaves some checkers without anything to check, so a successful operation counts.
 fn why_recovery_is_unproven(run: &RunReport) -> Option<String> {
-    let vacuous: Vec<String> = run
-        .nothing_to_check
-        .iter()
-        .map(|(checker, reason)| format!("{checker}: {reason}"))
-        .collect();
     // Power may fail before the first update.
-    let is_relevant = |reason: &&String| !vacuous.contains(reason) && *reason != NO_UPDATE;
-    if let Some(reason) = run.unknown_because.iter().find(is_relevant) {
+    let mut reasons = run.unknown_because.iter().enumerate();
+    if let Some((_, reason)) = reasons.find(|(position, _)| !run.idle_reasons.contains(position)) {
         return Some(reason.clone());
     }
 

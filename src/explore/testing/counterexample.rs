@@ -3,25 +3,29 @@
 
 #![allow(clippy::disallowed_types, reason = "shrinking may be limited by the wall clock")]
 
+use std::env;
 use std::path::Path;
 use std::time::{Duration, Instant as WallClock};
-use std::{env, fs, io, process, thread};
 
-use crate::this_test::{command_of_this_test, test_name};
 use elara_base::command_line::quoted;
+use elara_checkers::PANIC;
 use elara_run::RunError;
 use elara_run::report::RunReport;
 use elara_run::systems::{PlannedRun, System};
+use elara_scenario::expectations::{FailureId, RecordedFailure};
 use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::diagnosis::Effort;
 use crate::failure::{failure_scenario, file_name, sanitize_file_name};
 use crate::failure_text::{Counterexample, FailureText, announcement};
+use crate::records;
 use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkOptions, Shrunk, SmallestFailure};
-use crate::testing::{
-    COMMAND_LINE, COMMAND_VARIABLE, FOLDER, RECORD_VARIABLE, SEED_VARIABLE, chosen_record,
-    chosen_seed, print_notice,
-};
+use crate::testing::replay::{DIGEST_VARIABLE, RECORD_VARIABLE, SEED_VARIABLE};
+use crate::testing::{COMMAND_LINE, COMMAND_VARIABLE, FOLDER, Replay, print_notice};
+use crate::this_test::{cargo_command, missing_options_notice};
+
+/// The signature of a failure that has ended the process. It counts as a panic.
+const FATAL: &str = "a hang or a crash of the process";
 
 /// The work that a test may spend on shrinking its failure.
 #[derive(Clone, Copy, Debug)]
@@ -45,16 +49,19 @@ pub(super) fn report(
     mut run: RunReport,
     budget: ShrinkBudget,
 ) -> String {
-    if let Some(file) = chosen_record() {
-        let explanation = explain_run(system, scenario, &mut run).join("\n");
-        return format!("{explanation}\nthis is the run of {file}");
-    }
-
-    run.replay = test_command(SEED_VARIABLE, &run.seed.to_string());
-    let may_shrink = budget.runs > 0 && chosen_seed().is_none() && run.difference.is_none();
+    let seed = run.seed;
+    run.replay =
+        format!("{SEED_VARIABLE}={seed} {DIGEST_VARIABLE}={} {}", run.digest, cargo_command());
+    let may_shrink = budget.runs > 0 && Replay::chosen().is_none() && run.difference.is_none();
     let (mut lines, shrunk) = if may_shrink {
         match shrink_within(system, scenario, &mut run, budget) {
-            Ok(Counterexample { text, shrunk }) => (text.explanation, shrunk),
+            Ok(Counterexample { mut text, shrunk }) => {
+                if run.difference.is_none() && shrunk.as_ref().is_none_or(|shrunk| !shrunk.complete)
+                {
+                    text.explanation.push(how_to_shrink_further(budget));
+                }
+                (text.explanation, shrunk)
+            }
             Err(error) => {
                 let mut lines = explain_run(system, scenario, &mut run);
                 lines.push(format!("not shrunk: {error}"));
@@ -67,17 +74,32 @@ pub(super) fn report(
     lines.extend(run.difference_notice());
 
     // proptest ends the message with a full stop, so a command must not come last.
-    if let Some(Shrunk { record, file_name, .. }) = shrunk {
-        let replay = test_command(RECORD_VARIABLE, &format!("{FOLDER}/{file_name}"));
-        lines.push(format!("replay: {replay}"));
+    let saved = if let Some(Shrunk { record, file_name, .. }) = shrunk {
+        let saved = save(system, &record, &file_name);
+        lines.extend(saved.file.iter().map(|file| format!("replay: {}", record_command(file))));
         lines.push(format!("the original run: {}", run.replay));
-        lines.push(save(system, &record, &file_name));
+        saved
     } else {
         let record = failure_scenario(scenario, &run).expect("the violation was not expected");
         lines.push(format!("replay: {}", run.replay));
-        lines.push(save(system, &record, &file_name(&run)));
-    }
+        save(system, &record, &file_name(&run))
+    };
+    lines.extend(missing_options_notice().map(str::to_owned));
+    lines.push(saved.line);
     lines.join("\n")
+}
+
+/// The line about a failure whose shrinking has not come to its end.
+fn how_to_shrink_further(ShrinkBudget { runs, time }: ShrinkBudget) -> String {
+    let command = match env::var(COMMAND_VARIABLE) {
+        Ok(program) => format!("`{program} shrink`"),
+        Err(_) => "the `shrink` of your own command line".to_owned(),
+    };
+    format!(
+        "not fully shrunk within {runs} runs and {time:?}: to go on, pass the saved file to \
+         {command}; in a property test, raise PROPTEST_MAX_SHRINK_ITERS or, in milliseconds, \
+         PROPTEST_MAX_SHRINK_TIME"
+    )
 }
 
 /// Shrinks a failing run within the budget, and explains it.
@@ -125,46 +147,52 @@ pub(super) fn explain_run(
 pub fn save_fatal_run(planned: &PlannedRun<'_>) -> String {
     let PlannedRun { scenario, options, seed, .. } = *planned;
     let without = scenario.patterns_off_with(&options.without);
-    let record = ScenarioFile::from(Scenario { seed, without, ..scenario.clone() });
+    let mut record = ScenarioFile::from(Scenario { seed, without, ..scenario.clone() });
+    record.annotations.failure = Some(RecordedFailure {
+        id: FailureId { checker: PANIC.name.to_owned(), signature: Some(FATAL.to_owned()) },
+        elara: env!("CARGO_PKG_VERSION").to_owned(),
+        origin: record.origin_settings(),
+        ..RecordedFailure::default()
+    });
 
-    let file = format!("{FOLDER}/{}-seed-{seed}-fatal.json", sanitize_file_name(&scenario.name));
-    if let Err(error) = write_atomically(file.as_ref(), &record.to_json()) {
-        return format!("not saved: cannot write {file}: {error}");
+    let name = format!("{}-seed-{seed}-fatal.json", sanitize_file_name(&scenario.name));
+    match (write(&record, &name), COMMAND_LINE.get()) {
+        (Err(line), _) => line,
+        (Ok(file), Some(program)) => format!("replay: {program} replay {}", quoted(&file)),
+        (Ok(file), None) => format!("replay: {}", record_command(&file)),
     }
-    match COMMAND_LINE.get() {
-        Some(program) => format!("replay: {program} run {}", quoted(&file)),
-        None => format!("replay: {}", test_command(RECORD_VARIABLE, &file)),
+}
+
+/// The command that runs the record in this file in place of the current test.
+fn record_command(file: &str) -> String {
+    format!("{RECORD_VARIABLE}={} {}", quoted(file), cargo_command())
+}
+
+/// The result of saving a record.
+pub(super) struct Saved {
+    /// Its file, unless that could not be written.
+    pub file: Option<String>,
+    /// The line that says where it is.
+    pub line: String,
+}
+
+/// Saves a recorded failure, under this name if that is free.
+pub(super) fn save(system: &dyn System, record: &ScenarioFile, name: &str) -> Saved {
+    match write(record, name) {
+        Ok(file) => {
+            let line = format!("saved: {file} ({})", replay_hint(system, &record.scenario, &file));
+            Saved { file: Some(file), line }
+        }
+        Err(line) => Saved { file: None, line },
     }
 }
 
-/// The command that runs the current test with this environment variable.
-fn test_command(variable: &str, value: &str) -> String {
-    let setting = format!("{variable}={}", quoted(value));
-    let Some(test) = test_name() else {
-        return format!("{setting} {}", command_of_this_test());
-    };
-
-    let package = env::var_os("CARGO_PKG_NAME").map(|name| format!(" -p {}", name.display()));
-    let package = package.unwrap_or_default();
-    let target = example_option().unwrap_or_default();
-    format!("{setting} cargo test{package}{target} {test}")
-}
-
-/// The option ` --example NAME` if the current test is in an example, which Cargo tests only if it
-/// is named. The program of an example is `examples/NAME-HASH`.
-fn example_option() -> Option<String> {
-    let program = env::current_exe().ok()?;
-    let (name, _) = program.file_name()?.to_str()?.rsplit_once('-')?;
-    program.parent()?.ends_with("examples").then(|| format!(" --example {name}"))
-}
-
-/// Saves a recorded failure, and returns the line that says where.
-pub(super) fn save(system: &dyn System, record: &ScenarioFile, name: &str) -> String {
+/// Returns the file of the record, or else the line that says why it has none.
+fn write(record: &ScenarioFile, name: &str) -> Result<String, String> {
     let path = Path::new(FOLDER).join(name);
-    let file = path.to_string_lossy();
-    match write_atomically(&path, &record.to_json()) {
-        Ok(()) => format!("saved: {file} ({})", replay_hint(system, &record.scenario, &file)),
-        Err(error) => format!("not saved: cannot write {file}: {error}"),
+    match records::save(&path, &record.to_json()) {
+        Ok(path) => Ok(path.to_string_lossy().into_owned()),
+        Err(error) => Err(format!("not saved: cannot write {}: {error}", path.display())),
     }
 }
 
@@ -187,13 +215,4 @@ pub(super) fn replay_hint(system: &dyn System, record: &Scenario, file: &str) ->
             "for `elara::testing::expect_fixed`, or the `replay` of your own command line".into()
         }
     }
-}
-
-/// Writes atomically, because another test may write the same file.
-fn write_atomically(path: &Path, content: &str) -> io::Result<()> {
-    fs::create_dir_all(FOLDER)?;
-    let thread = thread::current().id();
-    let temporary = path.with_extension(format!("{}-{thread:?}.tmp", process::id()));
-    fs::write(&temporary, content)?;
-    fs::rename(&temporary, path)
 }

@@ -1,49 +1,31 @@
 //! Recorded failures as regression tests.
 
-use std::mem::take;
-use std::path::{Path, PathBuf};
-use std::{fs, io};
-
 use elara_run::options::RunOptions;
 use elara_run::repeat::Repeater;
-use elara_run::report::RunVerdict;
+use elara_run::report::{RunReport, RunVerdict};
 use elara_run::systems::System;
 use elara_run::variations::Recurrence;
-use elara_run::{RunError, run_on};
+use elara_run::{RunError, run_explained, run_on, run_until};
+use elara_scenario::{Annotations, ScenarioFile};
 
 use crate::failure::{failure_scenario, variation_file_name};
+use crate::records::{record_files, with_more_time, with_present_sizes};
 use crate::testing::counterexample::{explain_run, replay_hint, save};
-use crate::testing::{options_of_test, read_for};
+use crate::testing::{CaseRole, print_notice, read_for};
 use crate::variations::{search, second_bug_notice};
 
-/// The path itself; or if it is a folder, the JSON files in it, sorted.
-///
-/// # Errors
-/// If the folder cannot be read, or has no such file: a suite that runs nothing must not pass.
-pub fn record_files(path: &Path) -> io::Result<Vec<PathBuf>> {
-    if !path.is_dir() {
-        return Ok(vec![path.to_owned()]);
-    }
-
-    let mut files = Vec::new();
-    for entry in fs::read_dir(path)? {
-        let entry = entry?;
-        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-        if !is_hidden && entry.path().extension().is_some_and(|ending| ending == "json") {
-            files.push(entry.path());
-        }
-    }
-
-    if files.is_empty() {
-        return Err(io::Error::other("it has no .json file; put a recorded failure into it"));
-    }
-    files.sort();
-    Ok(files)
+/// Why a record is run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// Its bug should be fixed.
+    Regression,
+    /// The user wants to see its run, in this case of a test.
+    Replay(CaseRole),
 }
 
 /// Expects that the bugs of some recorded failures are fixed. `path` is one record, or a folder of
-/// them. Any edit can hide a bug from its recorded run, so at least 100 variations of each are
-/// run too.
+/// them, with its subfolders. Any edit can hide a bug from its recorded run, so at least 100
+/// variations of each are run too.
 ///
 /// # Panics
 /// If a run has a violation, with its explanation; a failing variation is saved in `target/elara`.
@@ -57,59 +39,140 @@ pub fn expect_fixed(system: &dyn System, path: &str) {
     let mut problems = Vec::new();
     for file in files {
         let file = file.to_string_lossy();
-        let lines = why_not_fixed(system, &file)
-            .unwrap_or_else(|error| vec![format!("cannot be run: {error}")]);
-        if !lines.is_empty() {
-            problems.push(format!("{file}: {}", lines.join("\n")));
-        }
+        let result = check_record(system, &file, read_for(system, &file), Purpose::Regression);
+        problems.extend(result.err().map(|problem| format!("{file}: {problem}")));
     }
     assert!(problems.is_empty(), "{}", problems.join("\n\n"));
 }
 
-/// The lines that say why the bug of a record may not be fixed; none if it is fixed.
-#[track_caller]
-fn why_not_fixed(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
-    let record = read_for(system, file);
-    let Some(failure) = &record.annotations.failure else {
-        return Ok(vec!["not a recorded failure; test a scenario with `expect_ok_on`".to_owned()]);
+/// Runs the record in this file, and its variations if it passes. Returns its run if the bug is
+/// fixed, and otherwise the lines that say why it may not be.
+pub(super) fn check_record(
+    system: &dyn System,
+    file: &str,
+    record: ScenarioFile,
+    purpose: Purpose,
+) -> Result<RunReport, String> {
+    let cannot_run = |error| format!("cannot be run: {error}");
+    if record.annotations.failure.is_none() {
+        return Err("not a recorded failure; test a scenario with `expect_ok_on`".to_owned());
+    }
+
+    let name = record.scenario.name.clone();
+    // The test harness hides what a passing test prints, and a replay must be heard.
+    let tell = |text: String| match purpose {
+        Purpose::Regression => println!("{text}"),
+        Purpose::Replay(_) => print_notice(&name, &text),
     };
-
+    let (record, mut run) = run_record(system, file, record, purpose, &tell).map_err(cannot_run)?;
     let scenario = &record.scenario;
-    let mut run = run_on(system, scenario, &options_of_test(&record))?;
-    Repeater::new(system, scenario).repeat(&mut run, &RunOptions::default())?;
-    if let Some(difference) = run.difference_notice() {
-        return Ok(vec![difference]);
-    }
+    let failure = record.annotations.failure.as_ref().expect("it is a record");
 
-    if run.fails()
-        && let Some(recurrence) = Recurrence::in_run(&run, &failure.id)
-    {
-        let verdict = recurrence.verdict("the recorded run fails", &failure.id);
-        let mut lines = explain_run(system, scenario, &mut run);
-        lines.push(format!("{verdict} ({})", replay_hint(system, scenario, file)));
-        lines.extend(second_bug_notice(system, &record, &run, &|| false));
-        return Ok(lines);
+    if let Some(difference) = run.difference_notice() {
+        return Err(difference);
     }
-    if Recurrence::in_run(&run, &failure.id) >= Some(Recurrence::Moved) {
+    let recurrence = Recurrence::in_run(&run, failure);
+    if let Some(recurrence) = recurrence.filter(|_| run.fails()) {
+        let mut lines = explain_run(system, scenario, &mut run);
+        if purpose != Purpose::Regression && run.digest == failure.digest {
+            lines.push(format!("this is the run that {file} records"));
+        } else {
+            let verdict = recurrence.verdict("the recorded run fails", &failure.id);
+            lines.push(format!("{verdict} ({})", replay_hint(system, scenario, file)));
+            lines.extend(second_bug_notice(system, &record, &run, &|| false));
+        }
+        return Err(lines.join("\n"));
+    }
+    if recurrence >= Some(Recurrence::Moved) {
         let names = run.known.join("`, `");
-        return Ok(vec![format!(
+        return Err(format!(
             "Unknown: the recorded run has the known failure `{names}`, which may be this one."
-        )]);
+        ));
+    }
+    if purpose == Purpose::Replay(CaseRole::Later) {
+        return Ok(run);
     }
 
     // The recorded run no longer shows the bug, so try slightly changed copies of it.
-    let found = search(system, &record, failure, &run, &|| false, &mut |_| {})?;
+    let found =
+        search(system, &record, failure, &run, &|| false, &mut |_| {}).map_err(cannot_run)?;
     let mut lines = found.report.lines();
-    match (found.report.verdict(), found.failing) {
-        // The bug is fixed: print the lines, and return none.
-        (RunVerdict::Ok, _) => println!("{file}: {}", take(&mut lines).join(" ")),
-        (_, None) => {}
-        (_, Some((variation, mut run))) => {
-            run.replay.clone_from(&failure.command);
-            let record = failure_scenario(&variation, &run).expect("the variation has failed");
-            lines.extend(explain_run(system, &variation, &mut run));
-            lines.push(save(system, &record, &variation_file_name(file.as_ref(), &run)));
-        }
+    if found.report.verdict() == RunVerdict::Ok {
+        tell(format!("{file}: {}", lines.join(" ")));
+        return Ok(run);
     }
-    Ok(lines)
+
+    if let Some((variation, mut run)) = found.failing {
+        run.replay.clone_from(&failure.command);
+        let record = failure_scenario(&variation, &run).expect("the variation has failed");
+        lines.extend(explain_run(system, &variation, &mut run));
+        lines.push(save(system, &record, &variation_file_name(file.as_ref(), &run)).line);
+    }
+    Err(lines.join("\n"))
+}
+
+/// Fits a record to the present cluster, and runs it. `tell` gets a sentence if that is another run
+/// than the recorded one.
+fn run_record(
+    system: &dyn System,
+    file: &str,
+    mut record: ScenarioFile,
+    purpose: Purpose,
+    tell: &dyn Fn(String),
+) -> Result<(ScenarioFile, RunReport), RunError> {
+    let failure = record.annotations.failure.clone().expect("it is a record");
+    let differs = |reason| tell(format!("this is not the run that {file} records: {reason}"));
+    // Each violation is a failure, whatever the file expects.
+    let annotations = Annotations { failure: Some(failure.clone()), ..Annotations::default() };
+    let options = RunOptions { annotations, ..RunOptions::default() };
+    let runner = if purpose == Purpose::Regression { run_until } else { run_explained };
+
+    let mut change = None;
+    if let Some((resized, clause)) = with_present_sizes(&record)? {
+        (record, change) = (resized, Some(clause));
+    }
+    let mut run = runner(system, &record.scenario, &options, &|| false)?;
+    if let Some((slower, clause)) = with_more_time(system, &record, &run) {
+        (record, change) = (slower, Some(clause));
+        run = runner(system, &record.scenario, &options, &|| false)?;
+    }
+
+    let repeater = Repeater::new(system, &record.scenario);
+    if purpose == Purpose::Regression || change.is_some() {
+        repeater.repeat(&mut run, &RunOptions::default())?;
+    } else {
+        change = repeater.replay_mismatch(&mut run, &failure)?.map(|reason| reason.to_string());
+    }
+    change.into_iter().for_each(differs);
+    Ok((record, run))
+}
+
+/// Replays a recorded failure on the system in which it was found.
+///
+/// # Panics
+/// If the file has no recorded failure, or if the run differs from it. The message says whether the
+/// nodes are not deterministic or the code has changed.
+#[must_use]
+#[track_caller]
+pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
+    let record = read_for(system, file);
+    let scenario = &record.scenario;
+    let recorded = record.annotations.failure.as_ref();
+    let recorded = recorded.unwrap_or_else(|| panic!("{file} is not a recorded failure"));
+
+    let replayed = run_on(system, scenario, &RunOptions::of_file(&record)).and_then(|mut run| {
+        let mismatch = Repeater::new(system, scenario).replay_mismatch(&mut run, recorded)?;
+        Ok((run, mismatch))
+    });
+    let (mut run, mismatch) = replayed.unwrap_or_else(|error| panic!("cannot run {file}: {error}"));
+
+    if let Some(reason) = mismatch {
+        let mut now = match run.verdict {
+            RunVerdict::Violation => explain_run(system, scenario, &mut run),
+            RunVerdict::Ok | RunVerdict::Unknown => vec![run.to_string()],
+        };
+        now.extend(run.difference_notice());
+        panic!("this is not the run that {file} records: {reason}\n{}", now.join("\n"));
+    }
+    run
 }

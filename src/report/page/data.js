@@ -47,8 +47,9 @@ import { firstWhere } from "./dom.js";
  *   string[], digest: string, "virtual-ns": number, events: number, coverage: Record<string,
  *   number>, operations: Record<string, number>, messages: Record<string, number>, notices?: {
  *   kind: string, reason: string, count: number, machines: string[] }[], replay: string }} Report
- * @typedef {{ run: Report, scene: Scene, animation: import("./player.js").Animation, metrics:
- *   string[][], scenario?: string }} RunPage
+ * @typedef {{ verdict: string, text: string, warnings: string[] }} Heading
+ * @typedef {{ heading: Heading, run: Report, scene: Scene, animation:
+ *   import("./player.js").Animation, metrics: string[][], scenario?: string }} RunPage
  * @typedef {{ "at-ns": number, "same-events": number, cause: string, then: [string, string] }}
  *   Divergence
  * @typedef {{ label: string, result: string, off: string[], report: Report }} ComparedRun
@@ -73,8 +74,8 @@ import { firstWhere } from "./dom.js";
  *   coverage: Record<string, number>, faults: Record<string, number>, "never-reached": string[],
  *   notices?: Record<string, number>, stopped?: string, setting?: string[], remembered: { runs:
  *   number } }} Sweep
- * @typedef {{ sweep: Sweep[], examples: RunPage[][], metrics: string[][][], plot: string,
- *   comparison: string }} SweepPage
+ * @typedef {{ heading: Heading | null, headings: Heading[], sweep: Sweep[], examples: RunPage[][],
+ *   metrics: string[][][], plot: string, comparison: string }} SweepPage
  * @typedef {RunPage | ComparePage | CheckPage | SweepPage} Page
  */
 

@@ -11,18 +11,18 @@ export function marked(text) {
 }
 
 /**
- * The verdict.
- * @param {string} verdict
- * @param {string} what one sentence: the violation, or that there is none
+ * The verdict, as elara has judged it.
+ * @param {import("./data.js").Heading} heading
  * @param {(string | Node)[]} about
  * @param {string} command the command that shows the same result again
  */
-export function heading(verdict, what, about, command) {
+export function heading({ verdict, text, warnings }, about, command) {
   const element = make(
     "header",
     { class: verdict },
-    make("p", { class: "verdict" }, make("strong", {}, verdict), ...about),
-    make("h1", {}, ...marked(sentence(what))),
+    make("p", { class: "verdict" }, make("strong", {}, verdict.replaceAll("-", " ")), ...about),
+    make("h1", {}, ...marked(sentence(text))),
+    ...warnings.map((warning) => make("p", { class: "note warning" }, ...marked(sentence(warning)))),
   );
   if (command) element.append(copied(command));
   return element;
@@ -55,11 +55,7 @@ export function copied(command, title = "Run it again") {
  * @param {Known} known
  * @param {(index: number) => void} [select] without it, the heading has no link to the mistake
  */
-export function runHeading({ run, scene }, known, select) {
-  const wrong = scene.violation || scene["also-violated"][0]?.[1];
-  const what =
-    wrong ||
-    (run.verdict === "ok" ? "All checks passed." : (run["unknown-because"][0] ?? "Not checked."));
+export function runHeading({ heading: judged, run, scene }, known, select) {
   // A recorded failure is often named after the pattern that was off.
   const unsaid = run.without.filter((name) => !run.scenario.includes(name));
   const without = unsaid.length > 0 ? ` · without ${unsaid.join(", ")}` : "";
@@ -67,7 +63,7 @@ export function runHeading({ run, scene }, known, select) {
     `, ${scene.expectation} · `,
     make("span", {}, `${run.scenario} · ${run.system} · seed ${run.seed}${without}`),
   ];
-  const element = heading(run.verdict, what, about, run.replay);
+  const element = heading(judged, about, run.replay);
   if (scene.violation)
     element
       .querySelector("h1")
@@ -164,7 +160,7 @@ export function explanation(known, select) {
     element.append(make("details", {}, title, make("ul", {}, ...evidence)));
   }
   if (element.childElementCount === 0)
-    element.append(make("h2", {}, "No violation"), make("p", {}, "All checks passed in this run."));
+    element.append(make("h2", {}, "No violation"), make("p", {}, "No checker found one in this run."));
   if (run.held.length > 0) element.append(checked(run));
   return element;
 }

@@ -49,7 +49,7 @@ export function checkPage(element, page) {
         ]
       : [];
   element.append(
-    heading(check.verdict, check.summary, [about], ""),
+    heading({ verdict: check.verdict, text: check.summary, warnings: [] }, [about], ""),
     operations.element,
     ...omitted,
     ...unknown,
@@ -110,33 +110,20 @@ export function sweepPage(element, page, hooks, signal) {
   );
   // Settings are run to be compared. Other sweeps look for failures, so these come first.
   const isComparison = page.sweep.some((sweep) => sweep.setting);
-  if (isComparison) {
+  if (page.heading) {
     const paths = page.sweep[0].setting?.map((assignment) => assignment.split("=")[0]) ?? [];
     const scenarios = [...new Set(page.sweep.map((sweep) => sweep.scenario))].join(", ");
-    element.append(
-      make("header", {}, make("h1", {}, `${scenarios}, by ${paths.join(" and ")}`)),
-      make("pre", { class: "wide", tabindex: 0 }, page.comparison),
-      plot,
-    );
+    const by = isComparison ? `, by ${paths.join(" and ")}` : "";
+    element.append(heading(page.heading, [` · ${scenarios}${by}`], ""));
   }
+  if (isComparison)
+    element.append(make("pre", { class: "wide", tabindex: 0 }, page.comparison), plot);
   for (const [position, sweep] of page.sweep.entries()) {
     const examples = page.examples[position] ?? [];
     const { causes, failures } = sweep;
-    const isUnfinished =
-      ["interrupted", "error"].includes(sweep.stopped ?? "") ||
-      sweep.runs + sweep.remembered.runs === 0;
-    const verdict =
-      failures.length > 0 ? "violation" : sweep.unknown > 0 || isUnfinished ? "unknown" : "ok";
-    const one = failures.length > 1 ? "; for example" : "";
-    const what =
-      failures.length > 0
-        ? `${counted(failures.length, "seed")} of ${grouped(sweep.runs)} failed${one}: ` +
-          `${causes[0].message}`
-        : `${counted(sweep.runs, "run")}, and none failed`;
     const without = sweep.without.length > 0 ? ` · without ${sweep.without.join(", ")}` : "";
     const title = [sweep.scenario, ...(sweep.setting ?? []), sweep.system].join(" · ");
-    const headline = sweep.setting ? `With ${sweep.setting.join(" and ")}: ${what}` : what;
-    element.append(heading(verdict, headline, [` · ${title}${without}`], ""));
+    element.append(heading(page.headings[position], [` · ${title}${without}`], ""));
     const rows = causes
       .slice(0, ROWS_MAX)
       .map(({ cause, runs, example, message, checker, shrunk, "first-broken": rule }, index) =>

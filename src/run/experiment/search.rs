@@ -8,7 +8,6 @@
 //! a random *walk*, or plays short *episodes*.
 
 use elara_base::trace::FaultKind;
-use elara_base::words::join_list;
 use elara_scenario::Scenario;
 use elara_simulation::steps::strategy::StepStrategy;
 use elara_simulation::world::nemesis::Nemesis;
@@ -16,6 +15,8 @@ use elara_simulation::world::nemesis::swarm::{AllowedFaults, StepFaults, stream_
 
 use crate::experiment::allowed_faults;
 use crate::experiment::size::{keeps_full_size, key_that_needs_full_size};
+use crate::exposure::Search;
+use crate::untested::{Omission, Part, Reason};
 
 /// The scenario keys that a bad network and stepped runs override.
 const LINK_KEYS: [&str; 5] =
@@ -35,8 +36,8 @@ const USUAL_SHARES_ONE_IN: u64 = 3;
 pub(super) enum StepObstacle {
     /// Its host cannot be stepped, or it has only one node.
     Nodes,
-    /// A setting, as a clause.
-    Setting(String),
+    /// A setting.
+    Setting(Reason),
 }
 
 /// Decides whether this seed's run is *stepped*: a scheduler picks each next message or timer.
@@ -83,14 +84,10 @@ pub(super) fn step_faults(
         return Err(StepObstacle::Nodes);
     }
     if nodes > STEPPED_NODES_MAX {
-        let clause = format!("the cluster has more than {STEPPED_NODES_MAX} nodes");
-        return Err(StepObstacle::Setting(clause));
+        return Err(StepObstacle::Setting(Reason::TooManyNodes(STEPPED_NODES_MAX)));
     }
 
-    allowed.in_steps().ok_or_else(|| {
-        let clause = "the swarm's faults do not include both `partition` and `pause`";
-        StepObstacle::Setting(clause.to_owned())
-    })
+    allowed.in_steps().ok_or(StepObstacle::Setting(Reason::NoPartitionAndPause))
 }
 
 /// Whether seeds must keep a setting of the links, such as their delay or their loss.
@@ -98,38 +95,33 @@ pub(super) fn has_fixed_links(scenario: &Scenario) -> bool {
     LINK_KEYS.iter().any(|key| scenario.is_fixed(key))
 }
 
-/// A sentence for each setting that keeps the swarm from a kind of search, such as
-/// `stepped runs are off, because the cluster has more than 9 nodes`. Empty if the scenario has no
-/// swarm.
+/// The kinds of search that the settings keep the swarm from, such as stepped runs of more than 9
+/// nodes. Empty if the scenario has no swarm.
 #[must_use]
-pub fn searches_off(scenario: &Scenario) -> Vec<String> {
+pub fn searches_off(scenario: &Scenario) -> Vec<Omission> {
     let Nemesis::Swarm(entries) = &scenario.nemesis else { return Vec::new() };
     let Ok(allowed) = allowed_faults(scenario, entries) else { return Vec::new() };
 
-    let mut by_reason: Vec<(String, Vec<String>)> = Vec::new();
+    let mut omissions: Vec<Omission> = Vec::new();
     for (search, reason) in obstacles(scenario, &allowed) {
         let Some(reason) = reason else { continue };
-        match by_reason.iter_mut().find(|(known, _)| *known == reason) {
-            Some((_, searches)) => searches.push(search.to_owned()),
-            None => by_reason.push((reason, vec![search.to_owned()])),
+        match omissions.iter_mut().find(|known| known.reason == reason) {
+            Some(known) => known.parts.push(search),
+            None => omissions.push(Omission { parts: vec![search], reason }),
         }
     }
-
-    let sentence =
-        |(reason, searches)| format!("{} are off, because {reason}", join_list(searches));
-    by_reason.into_iter().map(sentence).collect()
+    omissions
 }
 
 /// The searches that suit these nodes, each with the reason why it is off, if it is.
-fn obstacles(scenario: &Scenario, allowed: &AllowedFaults) -> Vec<(&'static str, Option<String>)> {
-    let timing_reason =
-        key_that_needs_full_size(scenario).map(|key| format!("the scenario has `{key}`"));
+fn obstacles(scenario: &Scenario, allowed: &AllowedFaults) -> Vec<(Part, Option<Reason>)> {
+    let timing_reason = key_that_needs_full_size(scenario).map(Reason::NeedsTiming);
     let network_reason = timing_reason.clone().or_else(|| fixed_key_reason(scenario, &LINK_KEYS));
 
     let mut searches = Vec::new();
     match step_faults(scenario, allowed) {
         Err(StepObstacle::Nodes) => {}
-        Err(StepObstacle::Setting(clause)) => searches.push(("stepped runs", Some(clause))),
+        Err(StepObstacle::Setting(reason)) => searches.push((Part::SteppedRuns, Some(reason))),
         Ok(_) => {
             let obstacle = network_reason.clone().or(fixed_key_reason(scenario, &TIMED_KEYS));
             let is_restart = |kind| matches!(kind, FaultKind::Crash | FaultKind::PowerFailure);
@@ -139,30 +131,26 @@ fn obstacles(scenario: &Scenario, allowed: &AllowedFaults) -> Vec<(&'static str,
             // some, unless the key is fixed.
             if has_restarts && scenario.disk.access.upper_bound().is_zero() {
                 let reason = fixed_key_reason(scenario, &["disk.access"]);
-                searches.push(("restarts between two writes", reason));
+                searches.push((Part::RestartsBetweenWrites, reason));
             }
             if has_restarts && scenario.disk.sync.upper_bound().is_zero() {
                 let reason = fixed_key_reason(scenario, &["disk.sync"]);
-                searches.push(("restarts during an fsync", reason));
+                searches.push((Part::RestartsDuringFsync, reason));
             }
-            searches.push(("stepped runs", obstacle));
+            searches.push((Part::SteppedRuns, obstacle));
         }
     }
 
     if allowed.allows_partitions_at_elections() {
-        searches.push(("partitions at each election", timing_reason));
+        searches.push((Part::PartitionsAtElections, timing_reason));
     }
     if allowed.allows_bad_network() {
-        searches.push(("runs on a bad network", network_reason));
+        searches.push((Part::Search(Search::BadNetwork), network_reason));
     }
     searches
 }
 
-/// A clause that names the first of these keys that seeds may not change, and says how to allow it.
-fn fixed_key_reason(scenario: &Scenario, keys: &[&str]) -> Option<String> {
-    let key = keys.iter().find(|key| scenario.is_fixed(key))?;
-    Some(format!(
-        "`{key}` is fixed for all seeds; state its value only in the scenario file, and not with \
-         `set`, `--vary` or `fixed`"
-    ))
+/// The first of these keys that seeds may not change.
+fn fixed_key_reason(scenario: &Scenario, keys: &[&'static str]) -> Option<Reason> {
+    keys.iter().copied().find(|key| scenario.is_fixed(key)).map(Reason::Fixed)
 }

@@ -4,13 +4,17 @@
 use elara_base::system::survived::{Fault, INJECTED, swarm_kinds};
 use elara_base::system::{DefaultClients, OptionKind, SessionSupport, SwarmKind};
 use elara_base::trace::FaultKind;
-use elara_base::words::join_list;
 use elara_scenario::expectations::Checks;
 use elara_scenario::{Scenario, path_covers};
 use elara_simulation::world::fault::{ConcreteFault, MachineFault};
 use elara_simulation::world::nemesis::{HealScope, Nemesis, SwarmEntry};
 
 use crate::experiment::{allowed_faults, settings, size};
+use crate::exposure::Search;
+use crate::untested::{Omission, Part, Reason};
+
+const LOST_NODES: Part = Part::Search(Search::LostNodes);
+const LASTING_CUTS: Part = Part::Search(Search::LastingCuts);
 
 /// The faults that most clusters should survive.
 const COMMON: [Fault; 9] = [
@@ -25,55 +29,48 @@ const COMMON: [Fault; 9] = [
     Fault::Cancellation,
 ];
 
-/// A sentence for each part of a user's cluster that no run of this scenario tests. Each has the
-/// reason or the remedy.
+/// The parts of a user's cluster that no run of this scenario tests.
 #[must_use]
-pub fn not_tested(scenario: &Scenario) -> Vec<String> {
+pub fn not_tested(scenario: &Scenario) -> Vec<Omission> {
     if !scenario.system.description.is_built_by_user() {
         return Vec::new();
     }
 
-    let mut sentences = match &scenario.nemesis {
+    let mut omissions = match &scenario.nemesis {
         Nemesis::Swarm(entries) => left_out_by_swarm(scenario, entries),
         Nemesis::Generators(_) => Vec::from_iter(drawn_only_by_swarms(scenario)),
     };
-    sentences.extend(limits_of_steps(scenario));
-    sentences.extend(missing_clients(scenario));
-    sentences.extend(unjudged_answers(scenario));
-    sentences.extend(missing_changes(scenario));
-    sentences
+    omissions.extend(limits_of_steps(scenario));
+    omissions.extend(missing_clients(scenario));
+    omissions.extend(unjudged_answers(scenario));
+    omissions.extend(missing_changes(scenario));
+    omissions
 }
 
-/// The sentences about a scenario with a swarm of these `entries`.
-fn left_out_by_swarm(scenario: &Scenario, entries: &[SwarmEntry]) -> Vec<String> {
+/// The omissions of a scenario with a swarm of these `entries`.
+fn left_out_by_swarm(scenario: &Scenario, entries: &[SwarmEntry]) -> Vec<Omission> {
     let system = &scenario.system.description;
-    let mut sentences = Vec::new();
+    let mut omissions = Vec::new();
 
     if entries.is_empty() {
-        sentences.extend(not_survived(scenario));
+        omissions.extend(not_survived(scenario));
     }
     // One node has nothing to be cut off from.
     if let Ok(allowed) = allowed_faults(scenario, entries)
         && (!entries.is_empty() || scenario.cluster.size() > 1)
     {
         let mut left_out = Vec::new();
-        for (fault, _, noun) in INJECTED {
+        for (fault, ..) in INJECTED {
             let is_drawn = swarm_kinds(fault, system.host).iter().any(|kind| allowed.has(*kind));
             if system.survives_fault(fault) && system.is_exposed_to(fault) && !is_drawn {
-                left_out.push(noun.to_owned());
+                left_out.push(Part::Fault(fault));
             }
         }
         if !system.fault_points.is_empty() && !allowed.has(SwarmKind::Point) {
-            left_out.push("fault points".to_owned());
+            left_out.push(Part::FaultPoints);
         }
-        if !left_out.is_empty() {
-            let why = if entries.is_empty() {
-                "the cluster has too few nodes that are not spared"
-            } else {
-                "the swarm has other faults"
-            };
-            sentences.push(format!("{}: {why}", join_list(left_out)));
-        }
+        let reason = if entries.is_empty() { Reason::TooManySpared } else { Reason::OtherFaults };
+        omissions.extend(Omission::of(left_out, reason));
     }
 
     let heals_all = match scenario.heal_scope {
@@ -81,55 +78,51 @@ fn left_out_by_swarm(scenario: &Scenario, entries: &[SwarmEntry]) -> Vec<String>
         None => scenario.checks == Checks::Safety,
     };
     if heals_all && can_lose_nodes(scenario) {
-        sentences.push("nodes that are lost for good: the recovery phase heals all".to_owned());
+        omissions.extend(Omission::of([LOST_NODES], Reason::AllHealed));
     }
 
     let fixed_key = size::key_that_needs_full_size(scenario)
         .or(scenario.is_fixed("cluster.nodes").then_some("fixed"))
         .or(size::has_named_nodes(scenario).then_some("cluster.regions"));
-    if let Some((sizes, key)) = smaller_clusters(scenario).zip(fixed_key) {
-        sentences.push(format!("{sizes}: the scenario's `{key}` needs all nodes"));
+    if let Some(key) = fixed_key {
+        omissions.extend(Omission::of(smaller_clusters(scenario), Reason::NeedsAllNodes(key)));
     }
-    sentences
+    omissions
 }
 
-/// The sentences about common faults that the cluster does not claim to survive, each with the call
-/// that adds them.
-fn not_survived(scenario: &Scenario) -> Vec<String> {
+/// The common faults that the cluster does not claim to survive.
+fn not_survived(scenario: &Scenario) -> Vec<Omission> {
     let system = &scenario.system.description;
-    let mut nouns = Vec::new();
-    let mut variants = Vec::new();
-    for (fault, _, noun) in INJECTED {
+    let mut parts = Vec::new();
+    let mut faults = Vec::new();
+    for (fault, ..) in INJECTED {
         if COMMON.contains(&fault) && system.is_exposed_to(fault) && !system.survives_fault(fault) {
-            nouns.push(noun.to_owned());
-            variants.push(format!("Fault::{fault:?}"));
+            parts.push(Part::Fault(fault));
+            faults.push(fault);
         }
     }
 
     // Cuts last only around nodes that are lost.
     let has_cuts = system.survives_fault(Fault::Partition) && can_lose_nodes(scenario);
     if has_cuts && !system.survives_lasting_cuts {
-        nouns.push("lasting cuts".to_owned());
-        variants.push("Fault::LastingCut".to_owned());
+        parts.push(LASTING_CUTS);
+        faults.push(Fault::LastingCut);
     }
+    let mut omissions = Vec::from_iter(Omission::of(parts, Reason::NotSurvived(faults)));
 
-    let mut sentences = Vec::new();
-    if !nouns.is_empty() {
-        sentences.push(format!("{}: add `.survives([{}])`", join_list(nouns), variants.join(", ")));
-    }
-
-    let cuts = if system.survives_lasting_cuts { ", and lasting cuts" } else { "" };
+    let losses =
+        [LOST_NODES].into_iter().chain(system.survives_lasting_cuts.then_some(LASTING_CUTS));
     let nodes = scenario.cluster.members().len();
     if system.tolerates_losses() && !can_lose_nodes(scenario) {
-        sentences.push(format!("nodes that are lost for good{cuts}: {nodes} cannot spare any"));
+        omissions.extend(Omission::of(losses, Reason::NoSpareNode(nodes)));
     } else if !system.tolerates_losses() && (nodes > 1 || system.survives_lasting_cuts) {
-        sentences.push(format!("nodes that are lost for good{cuts}: add `.may_lose(..)`"));
+        omissions.extend(Omission::of(losses, Reason::NoLossTolerated));
     }
-    sentences
+    omissions
 }
 
-/// The sentence about the statements that only a swarm acts on, for a scenario without one.
-fn drawn_only_by_swarms(scenario: &Scenario) -> Option<String> {
+/// The statements that only a swarm acts on, for a scenario without one.
+fn drawn_only_by_swarms(scenario: &Scenario) -> Option<Omission> {
     let system = &scenario.system.description;
     let mut faults: Vec<&ConcreteFault> =
         scenario.faults.iter().map(|scheduled| &scheduled.fault).collect();
@@ -139,32 +132,27 @@ fn drawn_only_by_swarms(scenario: &Scenario) -> Option<String> {
     let stated: Vec<FaultKind> = faults.iter().map(|fault| fault.kind()).collect();
 
     let mut parts = Vec::new();
-    for (fault, kind, noun) in INJECTED {
+    for (fault, kind, _) in INJECTED {
         let is_stated = faults.iter().any(|stated| is_instance(stated, fault, kind));
         if system.survives_fault(fault) && system.is_exposed_to(fault) && !is_stated {
-            parts.push(noun.to_owned());
+            parts.push(Part::Fault(fault));
         }
     }
     if !system.fault_points.is_empty() && !stated.contains(&FaultKind::FaultPoint) {
-        parts.push("fault points".to_owned());
+        parts.push(Part::FaultPoints);
     }
     if system.has_actions() && !stated.contains(&FaultKind::Action) {
-        parts.push(if system.has_load { "actions before the load" } else { "actions" }.to_owned());
-    }
-    // A script or a step may cause any of these, but no seed chooses them.
-    if let Some(first) = parts.first_mut() {
-        first.insert_str(0, "random ");
+        parts.push(if system.has_load { Part::ActionsBeforeLoad } else { Part::Actions });
     }
 
     if system.survives_lasting_cuts && scenario.heal_scope != Some(HealScope::Core) {
-        parts.push("lasting cuts".to_owned());
+        parts.push(LASTING_CUTS);
     }
     if system.tolerates_losses() && scenario.heal_scope.unwrap_or_default() == HealScope::All {
-        parts.push("nodes that are lost for good".to_owned());
+        parts.push(LOST_NODES);
     }
     parts.extend(smaller_clusters(scenario));
-
-    (!parts.is_empty()).then(|| format!("{}: only a swarm draws these", join_list(parts)))
+    Omission::of(parts, Reason::NoSwarm)
 }
 
 /// Whether a fault of a scenario is one of a builder, whose `kind` is that in [`INJECTED`].
@@ -193,44 +181,43 @@ fn can_lose_nodes(scenario: &Scenario) -> bool {
     kinds.any(|(kind, size)| kind.may_lose.of(size) > 0)
 }
 
-/// Words for the smaller clusters that the builder allows, if there are any.
-fn smaller_clusters(scenario: &Scenario) -> Option<String> {
+/// The smaller clusters that the builder allows, if there are any.
+fn smaller_clusters(scenario: &Scenario) -> Option<Part> {
     let mut kinds = scenario.system.description.kinds.iter().zip(scenario.cluster.kind_sizes());
     let can_be_smaller = kinds.any(|(kind, size)| kind.count_min < kind.count_max.min(size));
-    can_be_smaller.then(|| format!("fewer than {} nodes", scenario.cluster.members().len()))
+    can_be_smaller.then(|| Part::FewerNodes(scenario.cluster.members().len()))
 }
 
-/// The sentence about the limits that keep their maximum, because the scenario lists its steps.
-fn limits_of_steps(scenario: &Scenario) -> Option<String> {
+/// The limits that keep their maximum, because the scenario lists its steps.
+fn limits_of_steps(scenario: &Scenario) -> Option<Omission> {
     scenario.steps.as_ref()?;
     let mut limits = settings::unstated(scenario);
     limits.retain(|option| matches!(option.kind, OptionKind::Limit(_)));
 
-    let names: Vec<String> = limits.iter().map(|option| format!("`{}`", option.name)).collect();
-    (!names.is_empty())
-        .then(|| format!("lower values of {}: listed steps keep the maximum", join_list(names)))
+    let names: Vec<_> = limits.iter().map(|option| option.name).collect();
+    Omission::of((!names.is_empty()).then_some(Part::LowerLimits(names)), Reason::ListedSteps)
 }
 
-/// The sentence about the statements on clients, if the scenario has none or other ones.
-fn missing_clients(scenario: &Scenario) -> Option<String> {
+/// The statements on clients, if the scenario has none or other ones.
+fn missing_clients(scenario: &Scenario) -> Option<Omission> {
     let system = &scenario.system.description;
     let workload = &scenario.workload;
     if workload.clients.is_empty() {
         let expects_clients = system.default_clients != DefaultClients::None
             || system.sessions == SessionSupport::Required
             || system.kinds.iter().any(|kind| kind.serves_clients);
-        return expects_clients.then(|| "clients: the scenario has none".to_owned());
+        return Omission::of(expects_clients.then_some(Part::Clients), Reason::NoClients);
     }
 
     let called = workload.called_functions();
-    let uncalled = |functions: &[&str]| -> Vec<String> {
+    let uncalled = |functions: &[&'static str]| -> Vec<Part> {
         let uncalled = functions.iter().filter(|function| !called.contains(function));
-        uncalled.map(|function| format!("`{function}`")).collect()
+        uncalled.copied().map(Part::Function).collect()
     };
     let missing = match system.default_clients {
         DefaultClients::None => return None,
         DefaultClients::Workload(name) => match workload.kind.filter(|kind| kind.name == name) {
-            None => vec![format!("the workload {name}")],
+            None => vec![Part::Workload(name)],
             Some(kind) => {
                 let usual = kind.functions.iter().filter(|(_, weight)| *weight > 0);
                 uncalled(&usual.map(|(function, _)| function.name).collect::<Vec<_>>())
@@ -238,30 +225,24 @@ fn missing_clients(scenario: &Scenario) -> Option<String> {
         },
         DefaultClients::Functions(functions) => uncalled(functions),
     };
-    (!missing.is_empty())
-        .then(|| format!("{}: the scenario has other operations", join_list(missing)))
+    Omission::of(missing, Reason::OtherOperations)
 }
 
-/// The sentence about standard functions whose answers no checker judges, because the clients also
+/// The standard functions whose answers no checker judges, because the clients also
 /// call functions of the user's own.
-fn unjudged_answers(scenario: &Scenario) -> Option<String> {
+fn unjudged_answers(scenario: &Scenario) -> Option<Omission> {
     let system = &scenario.system.description;
     let DefaultClients::Functions(functions) = system.default_clients else { return None };
-    let own: Vec<String> = system.own_functions().map(|name| format!("`{name}`")).collect();
+    let own: Vec<_> = system.own_functions().collect();
     if own.is_empty() || own.len() == functions.len() || system.promises.is_some() {
         return None;
     }
-
-    Some(format!(
-        "linearizability: elara does not know the effect of {}; if there is none on the keys, add \
-         `.promises(&[\"linearizability\", \"progress\"])`",
-        join_list(own)
-    ))
+    Omission::of([Part::Linearizability], Reason::OwnFunctions(own))
 }
 
-/// The sentence about the builder's changes of the default scenario that this scenario lacks. A
+/// The builder's changes of the default scenario that this scenario lacks. A
 /// value that is fixed was set on purpose.
-fn missing_changes(scenario: &Scenario) -> Option<String> {
+fn missing_changes(scenario: &Scenario) -> Option<Omission> {
     let changes = &scenario.system.description.default_changes;
     let path_of = |change: &str| change.split('=').next().unwrap_or_default().trim().to_owned();
     // A changed scenario has no recorded inputs.
@@ -278,9 +259,8 @@ fn missing_changes(scenario: &Scenario) -> Option<String> {
             continue;
         }
         if scenario.set(change).as_ref() != Ok(scenario) {
-            missing.push(format!("`{change}`"));
+            missing.push(Part::Change(change.clone()));
         }
     }
-    (!missing.is_empty())
-        .then(|| format!("{}: `set` changes only the default scenario", join_list(missing)))
+    Omission::of(missing, Reason::OtherScenario)
 }

@@ -3,7 +3,6 @@
 use elara_base::primitives::time::Instant;
 use elara_base::trace::FaultKind;
 use elara_base::words::{count_of, format_duration};
-use elara_checkers::invariant::NO_MEASURE;
 use elara_checkers::{Property, Verdict};
 use elara_scenario::Scenario;
 use elara_simulation::outcome::{MissedFault, Outcome};
@@ -12,7 +11,7 @@ use elara_simulation::world::fault::{
 };
 use elara_workloads::commands::COMMANDS;
 
-use crate::report::Overview;
+use crate::report::{Overview, RunReport};
 
 /// The reason for the verdict *unknown* if there was no data that the faults could have harmed.
 pub const NO_UPDATE: &str = "no update was acknowledged before the recovery phase; raise \
@@ -20,9 +19,9 @@ pub const NO_UPDATE: &str = "no update was acknowledged before the recovery phas
 
 const NO_FAULT: &str = "the nemesis injected no fault";
 
-/// A sentence for each gap: coverage points that were not reached, checkers that could not decide
+/// Adds a reason for each gap: coverage points that were not reached, checkers that could not decide
 /// or are required but vacuous, unbound roles, faults that had no effect, and missing final reads.
-pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<String> {
+pub fn add(report: &mut RunReport, scenario: &Scenario, outcome: &Outcome, overview: &Overview) {
     let unreached = overview.required_but_not_reached.iter().map(|point| {
         format!("the run never reached {point}, a coverage point that the scenario requires")
     });
@@ -41,6 +40,8 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
             _ => {}
         }
     }
+    let first_vacuous = report.unknown_because.len() + gaps.len();
+    report.idle_reasons.extend(first_vacuous..first_vacuous + vacuous.len());
     gaps.append(&mut vacuous);
 
     // The texts so far may call a node `node#0`.
@@ -62,21 +63,22 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
         let reads = count_of(outcome.unfinished_reads, "final read");
         gaps.push(format!("{reads} never succeeded, so the final state is not known"));
     }
-    gaps
+    report.unknown_because.append(&mut gaps);
 }
 
 /// The number of gaps that another seed may not have: faults without effect, unbound roles, and
 /// measures that no node had. A command that has failed is not among them, because its failure may
 /// show a bug.
-pub fn count_chance_misses(outcome: &Outcome, overview: &Overview) -> usize {
+pub fn count_chance_misses(outcome: &Outcome, overview: &Overview, measures: &[Property]) -> usize {
     let is_failed_command = |missed: &MissedFault| {
         matches!(missed.kind, FaultKind::Administer | FaultKind::Execute)
             && overview.faults.iter().any(|span| span.index == missed.index)
     };
     let faults = outcome.missed.iter().filter(|missed| !is_failed_command(missed)).count();
-    let lacks_measure =
-        |verdict: &Verdict| matches!(verdict, Verdict::Vacuous(why) if why == NO_MEASURE);
-    let measures = outcome.verdicts.iter().filter(|(_, verdict)| lacks_measure(verdict)).count();
+    let lacks_measure = |(property, verdict): &&(Property, Verdict)| {
+        matches!(verdict, Verdict::Vacuous(_)) && measures.contains(property)
+    };
+    let measures = outcome.verdicts.iter().filter(lacks_measure).count();
     faults + measures + usize::from(unbound_roles(overview).is_some())
 }
 

@@ -2,7 +2,7 @@
 
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::Words;
-use elara_checkers::{Novelty, Property, Violation};
+use elara_checkers::{Novelty, PANIC, Property, Violation};
 use elara_scenario::Scenario;
 use elara_scenario::known::KnownFailure;
 
@@ -24,8 +24,7 @@ pub fn triage(scenario: &Scenario) -> impl FnMut(&Property, &Violation) -> Novel
 
         let words = Words::of_cluster(&nodes, clients)
             .with_protocol(system.generation_name, system.presentation.message_names);
-        let message = words.resolve(&found.message);
-        let Some(index) = known.iter().position(|known| known.matches(property.name, &message))
+        let Some(index) = known.iter().position(|known| matches(known, property, found, &words))
         else {
             return Novelty::New;
         };
@@ -50,8 +49,23 @@ impl Circumstances<'_> {
             })
         };
 
-        self.scenario.known.iter().find(|known| {
-            known.matches(property.name, &self.message(found)) && known.log.is_none_or(is_logged)
+        let words = self.overview.words();
+        let mut known = self.scenario.known.iter();
+        known.find(|known| {
+            matches(known, property, found, &words) && known.log.is_none_or(is_logged)
         })
     }
+}
+
+/// Whether an entry describes a violation. elara's own words around those of the code under test,
+/// such as the name of an invariant, do not count.
+fn matches(
+    known: &KnownFailure,
+    property: &Property,
+    found: &Violation,
+    words: &Words<'_>,
+) -> bool {
+    let said = words.resolve(found.said.as_deref().unwrap_or(&found.message));
+    let place = found.signature.as_deref().filter(|_| *property == PANIC);
+    known.matches(property.name, &said, place)
 }

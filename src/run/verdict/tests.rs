@@ -83,6 +83,7 @@ fn judged(property: Property, kind: ViolationKind, is_found_at_end: bool, case: 
         unworkable_setting: (case == Case::CannotWork)
             .then(|| Warning { paths: vec!["network".into()], message: String::new() }),
         has_nemesis: false,
+        measures: &[],
     };
 
     judge(&run, vec![ViolationReport { property, found, ..ViolationReport::default() }])
@@ -187,6 +188,7 @@ fn a_wipe_excuses_failures_until_the_node_has_run_for_the_repair_time() {
         broken: None,
         unworkable_setting: None,
         has_nemesis: false,
+        measures: &[],
     };
 
     assert!((0..40).filter(|&second| run.damage(node, at(second)).is_some()).eq(1..25));

@@ -39,7 +39,10 @@ fn register(is_careless: bool) -> Cluster<Mutex<Value>> {
 fn a_handler_that_is_not_safe_to_cancel_fails_only_if_the_cluster_states_the_fault() {
     let silent = register(true);
     silent.expect_ok(1..=5);
-    let not_tested = elara_run::not_tested(&silent.scenario()).concat();
+    let not_tested = elara_run::not_tested(&silent.scenario())
+        .iter()
+        .map(ToString::to_string)
+        .collect::<String>();
     assert!(not_tested.contains("cancelled handlers: add `.survives(["), "{not_tested}");
 
     let message = failure_of(|| register(true).survives([Fault::Cancellation]).expect_ok(1..=20));

@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use elara::run::{RunOptions, RunReport, run_on};
-use elara_explore::testing::{ShrinkBudget, check_case};
+use elara_explore::testing::{CaseRole, ShrinkBudget, check_case};
 use elara_tokio::{Cluster, Result, ScriptContext, service};
 
 pub const MILLISECOND: Duration = Duration::from_millis(1);
@@ -41,7 +41,7 @@ pub fn expect_failure<S: 'static, V: 'static>(cluster: &Cluster<S, V>, parts: &[
 pub fn violation_message<S: 'static, V: 'static>(cluster: &Cluster<S, V>) -> String {
     let mut budget = ShrinkBudget::default();
     budget.runs = effort::sample_size(0, budget.runs);
-    match check_case(cluster, &cluster.scenario(), budget) {
+    match check_case(cluster, &cluster.scenario(), CaseRole::Later, Some(budget)) {
         Ok(run) => panic!("the test passes: {run}"),
         Err(message) => message,
     }

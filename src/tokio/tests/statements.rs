@@ -503,7 +503,7 @@ fn rows_of_checks() -> Vec<Row> {
             "known",
             |_| "started",
             Effect::InEachRun(|run| run.known == ["old"] && !run.fails()),
-            .always("false", |_| false).known("old", "false", "is false")
+            .always("false", |_| false).known("old", "false", "")
         ),
         shared!(
             "sometimes",

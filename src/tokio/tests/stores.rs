@@ -245,7 +245,10 @@ fn most_seeds_disturb_single_calls_and_some_cut_off_the_store() {
 
     let careful = register().assumes_no([Fault::Call]);
     assert!((1..=4).all(|seed| !run(&careful, seed).exposure.faults.contains_key("drop-message")));
-    let not_tested = elara_run::not_tested(&careful.scenario()).concat();
+    let not_tested = elara_run::not_tested(&careful.scenario())
+        .iter()
+        .map(ToString::to_string)
+        .collect::<String>();
     assert!(not_tested.contains("Fault::Call"), "{not_tested}");
 }
 

@@ -144,15 +144,25 @@ fn a_test_fails_if_no_run_reaches_a_sometimes() {
         });
     });
 
-    assert!(of_seeds.starts_with("`too-late` must be true sometimes, but never was in 5 runs"));
+    assert!(
+        of_seeds.starts_with("Unknown: `too-late` must be true sometimes, but never was in 5 runs")
+    );
     assert_eq!(of_seeds, of_cases);
 }
 
 #[test]
 fn a_property_test_whose_runs_test_nothing_fails() {
+    #[derive(Debug)]
+    struct Inert;
+
+    impl Node for Inert {
+        type Message = ();
+        type Timer = ();
+    }
+
     let message = failure_of(|| {
-        proptest!(few_cases(), |(case in cases_like(&scenario(&[])))| {
-            case.check(&tickers().sometimes("only-coverage", |_| true))?;
+        proptest!(few_cases(), |(case in elara_proptest::cases())| {
+            case.check(&Cluster::of(2, |_| Inert).sometimes("only-coverage", |_| true))?;
         });
     });
     assert!(message.contains("no checker had anything to check"), "{message}");
@@ -190,7 +200,7 @@ fn some_seeds_wait_to_see_that_an_eventually_stays_true() {
 }
 
 #[test]
-fn a_known_failure_passes_every_kind_of_test_and_hides_no_later_one() {
+fn a_known_failure_in_every_run_is_unknown_and_hides_no_later_one() {
     let until = |limit: u64| {
         tickers().always("small", move |nodes| match nodes.iter().map(|node| node.0).max() {
             Some(count) if count > limit => Err("a new bug".to_owned()),
@@ -199,12 +209,8 @@ fn a_known_failure_passes_every_kind_of_test_and_hides_no_later_one() {
     };
     let known = r#"known=[{ "name": "reported", "checker": "small", "matching": "old bug" }]"#;
 
-    expect_ok_on(&until(99), &scenario(&[known]), 1..=2);
-
-    let config = Config { max_shrink_iters: 0, ..few_cases() };
-    proptest!(config, |(case in cases_like(&scenario(&[known])))| {
-        case.check(&until(99))?;
-    });
+    let message = failure_of(|| expect_ok_on(&until(99), &scenario(&[known]), 1..=2));
+    assert!(message.starts_with("Unknown: none of 2 runs was checked without "), "{message}");
 
     let message = failure_of(|| expect_ok_on(&until(2), &scenario(&[known]), 1..=1));
     assert!(message.contains("a new bug") && message.contains("shrunk from"), "{message}");

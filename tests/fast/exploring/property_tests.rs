@@ -127,6 +127,7 @@ fn a_failing_case_names_its_seed_before_it_is_shrunk() {
     assert_eq!(output.status.code(), Some(7), "{printed}");
     let (seed, rest) =
         printed.strip_prefix("notice: in own, seed ").unwrap().split_once(' ').unwrap();
-    let replay = format!("(never)\n  replay: ELARA_SEED={seed} cargo test -p elara {name}\n");
-    assert!(rest.starts_with("fails: ") && rest.ends_with(&replay), "{printed}");
+    let replay = format!("(never)\n  replay: ELARA_SEED={seed} ELARA_DIGEST=");
+    assert!(rest.starts_with("fails: ") && rest.contains(&replay), "{printed}");
+    assert!(rest.ends_with(&format!(" {name} -- --exact --include-ignored\n")), "{printed}");
 }

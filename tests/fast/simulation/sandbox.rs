@@ -258,7 +258,9 @@ fn expect_fatal(cluster: &Cluster<Fragile>, parts: &[&str]) {
     let headline = errors.lines().find(|line| line.starts_with("error: with seed ")).unwrap();
     let (_, command) = errors.split_once("replay: ELARA_RECORD=").unwrap();
     let (file, command) = command.lines().next().unwrap().split_once(' ').unwrap();
-    assert_eq!(command, format!("cargo test -p elara {}", thread::current().name().unwrap()));
+    let name = thread::current().name().unwrap().to_owned();
+    assert!(command.starts_with("cargo test -p elara --test elara "), "{command}");
+    assert!(command.ends_with(&format!(" {name} -- --exact --include-ignored")), "{command}");
 
     let again = failure_alone(test, &[("ELARA_RECORD", file)]);
     assert!(again.contains(headline), "{errors}\n{again}");

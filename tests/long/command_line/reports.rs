@@ -5,7 +5,7 @@ use std::process::Command;
 use elara_cli::pairs::{AblateOptions, ablate};
 use elara_explore::seeds::Seeds;
 use elara_explore::sweep::{SweepOptions, sweep};
-use elara_explore::testing::{ShrinkBudget, check_case};
+use elara_explore::testing::{CaseRole, ShrinkBudget, check_case};
 use elara_report::ablate::AblationReport;
 use elara_report::text::{Detail, Style};
 use elara_report::{self as report, junit};
@@ -125,8 +125,13 @@ fn reports(scenario: &Scenario, checker: &str) -> Vec<String> {
         json.lines().filter(|line| !line.contains("digest\": ")).collect(),
         junit::render_sweeps(&swept),
         report::ablate::render(&ablated, verbose),
-        check_case(system, scenario, ShrinkBudget { runs: 0, ..ShrinkBudget::default() })
-            .expect_err("it fails"),
+        check_case(
+            system,
+            scenario,
+            CaseRole::Later,
+            Some(ShrinkBudget { runs: 0, ..ShrinkBudget::default() }),
+        )
+        .expect_err("it fails"),
     ]
 }
 

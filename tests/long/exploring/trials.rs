@@ -16,7 +16,7 @@ use elara_explore::seeds::Seeds;
 use elara_explore::shrink::{ShrinkOptions, shrink};
 use elara_explore::summary::SweepReport;
 use elara_explore::sweep::{self, SweepObserver, SweepOptions, sweep, sweep_with_observer};
-use elara_explore::testing::{ShrinkBudget, check_case, expect_ok_on};
+use elara_explore::testing::{CaseRole, ShrinkBudget, check_case, expect_ok_on};
 use elara_explore::variations::search;
 use elara_run::RunError;
 use elara_run::systems::{HostResult, PlannedRun, Simulate, System};
@@ -234,7 +234,8 @@ fn a_failed_test_names_its_violation_and_an_error_in_any_rerun() {
     for runs in [0, 10] {
         assert_each_error_is_reported(1, |system| {
             let budget = ShrinkBudget { runs, ..ShrinkBudget::default() };
-            let message = check_case(system, &scenario, budget).expect_err("it fails");
+            let message =
+                check_case(system, &scenario, CaseRole::Later, Some(budget)).expect_err("it fails");
             assert!(message.contains("never-twice") || system.failing_run == 0, "{message}");
             message
         });

@@ -42,7 +42,7 @@ fn a_failing_file_is_reported_with_the_command_that_runs_it_again() {
 
     let message = failure_of(|| expect_ok(file, 3..=3));
     assert!(message.starts_with("Violation: "), "{message}");
-    assert!(message.contains("\nthe original run: ELARA_SEED=3 cargo test -p elara "), "{message}");
+    assert!(message.contains("\nthe original run: ELARA_SEED=3 ELARA_DIGEST="), "{message}");
     let replayed = support::program::elara(&["replay", saved_file(&message)]);
     assert_eq!(replayed.status.code(), Some(1), "{message}");
 }
@@ -53,10 +53,7 @@ fn an_unknown_run_is_not_ok() {
         let quiet = Scenario { workload: WorkloadOptions::default(), ..calm() };
         expect_ok_on(&counters::counters(), &quiet, 1..=2);
     });
-    assert!(
-        message.contains("2 of 2 runs of calm-counters are unknown, with seed 1 first"),
-        "{message}"
-    );
+    assert!(message.contains("In 2 runs of calm-counters, with seed 1 first"), "{message}");
     assert!(message.ends_with("nobody claimed `counted`"), "{message}");
 }
 

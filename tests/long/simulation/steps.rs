@@ -310,7 +310,11 @@ fn each_setting_that_rules_out_stepped_runs_is_named() {
         };
         assert_eq!((1..=12).any(is_stepped), has_steps, "{keys}");
 
-        let off = elara_run::searches_off(&scenario).join("\n");
+        let off = elara_run::searches_off(&scenario)
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join("\n");
         assert_eq!(off.contains("stepped runs"), !has_steps, "{keys}: {off}");
         if !off.is_empty() {
             sentences += &(off + "\n");

@@ -373,7 +373,10 @@ fn reads_beside_an_update_of_the_users_own_are_not_judged() {
     let cluster = || Cluster::of(1, |_| Store::default()).clients(&["read", "write", "bump"]);
     cluster().expect_ok(1..=10);
     let sentences = elara_run::not_tested(&cluster().scenario());
-    assert!(sentences.iter().any(|text| text.starts_with("linearizability: ")), "{sentences:?}");
+    assert!(
+        sentences.iter().any(|omission| omission.to_string().starts_with("linearizability: ")),
+        "{sentences:?}"
+    );
 
     let message = failure_of(|| cluster().promises(&["linearizability"]).expect_ok(1..=10));
     assert!(message.contains("(linearizability)"), "{message}");

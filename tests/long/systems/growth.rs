@@ -235,6 +235,9 @@ fn the_actions_of_the_load_count_as_tested() {
     let cluster = cluster.set("nemesis=[]");
     assert!(runs_of(&cluster, 1).all(|run| run.exposure.actions["write"] > 0));
 
-    let not_tested = elara_run::not_tested(&cluster.scenario()).concat();
+    let not_tested = elara_run::not_tested(&cluster.scenario())
+        .iter()
+        .map(ToString::to_string)
+        .collect::<String>();
     assert!(not_tested.contains("actions before the load"), "{not_tested}");
 }

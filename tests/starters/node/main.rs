@@ -4,6 +4,8 @@
 //! The crate that is written would have all of elara built again, for a workspace of its own. So
 //! its code is also the program of this package, and cargo only resolves the crate.
 
+mod verdicts;
+
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};

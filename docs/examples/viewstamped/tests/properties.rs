@@ -122,10 +122,14 @@ fn a_failure_is_short_replays_and_is_tried_first_the_next_time() {
     assert_eq!(seeds.take(), [seed]);
 
     let rerun = |label: &str, variable: &str, value: &str| {
-        let command = format!("{label}: {variable}={value} cargo test -p viewstamped ");
-        let name = message.lines().find_map(|line| line.strip_prefix(&command));
+        let command = format!("{label}: {variable}={value} ");
+        let command = message.lines().find_map(|line| line.strip_prefix(&command));
+        let words: Vec<_> = command.unwrap_or_else(|| panic!("{message}")).split(' ').collect();
+        let [.., name, "--", "--exact", "--include-ignored"] = words[..] else {
+            panic!("{message}")
+        };
         let replay = Command::new(env::current_exe().expect("a running program has a path"))
-            .args([name.unwrap_or_else(|| panic!("{message}")), "--nocapture"])
+            .args([name, "--exact", "--nocapture"])
             .env(variable, value)
             .env("RUST_BACKTRACE", "0")
             .output();
