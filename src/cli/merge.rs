@@ -117,7 +117,7 @@ fn merge_crash_tests(
     crash_test::finish(&report, &CrashAdvice::default(), &arguments.output, program)
 }
 
-/// The documents in a file: at least one, and none of another version.
+/// The documents in a file: at least one.
 struct ShardFile {
     name: String,
     documents: Vec<Value>,
@@ -133,16 +133,6 @@ impl ShardFile {
         };
         if documents.is_empty() {
             return Err(invalid_file_error(&name, SWEEP, &"the list is empty"));
-        }
-
-        // Another version may use the same names for other data.
-        let own_version = env!("CARGO_PKG_VERSION");
-        let mut versions = documents.iter().filter_map(|document| document.get("elara")?.as_str());
-        if let Some(version) = versions.find(|version| *version != own_version) {
-            return Err(Failure::Other(format!(
-                "{name} was written by elara {version}, this is {own_version}; merge it with that \
-                 version"
-            )));
         }
         Ok(Self { name, documents })
     }

@@ -14,7 +14,7 @@ use elara_run::RunError;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_scenario::{Scenario, ScenarioFile, duration_text};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 /// The keys of a default scenario that depend on the cluster, besides `recovery`.
 const DERIVED_KEYS: [&str; 6] = ["cluster", "network", "disk", "workload", "calm", "duration"];
@@ -111,10 +111,7 @@ pub fn with_present_sizes(
 
     let nodes_of = |sizes: &[usize]| match kinds[..] {
         [_] => Value::from(sizes[0]),
-        _ => Map::from_iter(
-            kinds.iter().zip(sizes).map(|(kind, &size)| (kind.name.into(), size.into())),
-        )
-        .into(),
+        _ => kinds.iter().map(|kind| kind.name).zip(sizes.iter().copied()).collect(),
     };
     let [old, new] = [nodes_of(&recorded), nodes_of(&sizes)];
     let change = format!("the record has {old} nodes, and the cluster now has {new}");

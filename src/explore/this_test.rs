@@ -45,12 +45,16 @@ pub(crate) fn cargo_command() -> String {
     let Some(test) = test_name() else { return command_of_this_test() };
 
     let mut words = vec!["cargo".to_owned(), "test".to_owned()];
-    if let Ok(package) = env::var("CARGO_PKG_NAME") {
+    if let Some(package) = package() {
         words.extend(["-p".to_owned(), package]);
     }
     words.extend(build_options().unwrap_or_default());
     words.extend([&test, "--", "--exact", "--include-ignored"].map(str::to_owned));
     words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
+}
+
+fn package() -> Option<String> {
+    env::var_os("CARGO_PKG_NAME")?.into_string().ok()
 }
 
 /// The line that says what [`cargo_command`] may lack, if Cargo does not tell.
@@ -68,7 +72,7 @@ fn build_options() -> Option<Vec<String>> {
     let program = env::current_exe().ok()?;
     let (_, hash) = program.file_stem()?.to_str()?.rsplit_once('-')?;
     let profile = program.parent()?.parent()?;
-    let package = env::var("CARGO_PKG_NAME").ok()?;
+    let package = package()?;
 
     let files = fs::read_dir(profile.join(format!(".fingerprint/{package}-{hash}"))).ok()?;
     let mut options = files.filter_map(Result::ok).find_map(|file| options_in(&file.path()))?;

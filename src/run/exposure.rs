@@ -245,7 +245,9 @@ impl Exposure {
         for (name, is_read) in config.setting_reads() {
             self.setting_reads.insert(name.to_owned(), is_read.into());
             if let Some(values) = self.settings.get_mut(name).filter(|_| !is_read) {
-                values.values_mut().for_each(|runs| *runs = 0);
+                for runs in values.values_mut() {
+                    *runs = 0;
+                }
             }
         }
     }
@@ -256,10 +258,10 @@ impl Exposure {
         for part in omissions.iter().flat_map(|omission| &omission.parts) {
             match part {
                 Part::Search(search) => {
-                    self.searches.retain(|other, runs| other != search || *runs > 0)
+                    self.searches.retain(|other, runs| other != search || *runs > 0);
                 }
                 Part::Actions | Part::ActionsBeforeLoad => {
-                    self.actions.retain(|_, count| *count > 0)
+                    self.actions.retain(|_, count| *count > 0);
                 }
                 Part::FaultPoints => self.fault_points.retain(|_, count| *count > 0),
                 _ => {}

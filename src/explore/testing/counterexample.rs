@@ -91,9 +91,9 @@ pub(super) fn report(
 
 /// The line about a failure whose shrinking has not come to its end.
 fn how_to_shrink_further(ShrinkBudget { runs, time }: ShrinkBudget) -> String {
-    let command = match env::var(COMMAND_VARIABLE) {
-        Ok(program) => format!("`{program} shrink`"),
-        Err(_) => "the `shrink` of your own command line".to_owned(),
+    let command = match env::var_os(COMMAND_VARIABLE) {
+        Some(program) => format!("`{} shrink`", program.display()),
+        None => "the `shrink` of your own command line".to_owned(),
     };
     format!(
         "not fully shrunk within {runs} runs and {time:?}: to go on, pass the saved file to \

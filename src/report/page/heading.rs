@@ -5,10 +5,11 @@ use elara_explore::judgement::{Headline, Judgement, judge_all};
 use elara_explore::summary::SweepReport;
 use elara_run::repeat::difference_notice;
 use elara_run::report::{RunReport, RunVerdict};
+use elara_run::variations::VariationReport;
 use serde::Serialize;
 
 use crate::scene::Scene;
-use crate::text::{verdict_line, verdict_name};
+use crate::text::{count_of, verdict_line, verdict_name};
 
 /// The data of a page's heading.
 #[derive(Serialize)]
@@ -29,7 +30,7 @@ impl Heading {
             verdict => verdict_name(verdict),
         };
 
-        let mut warnings = run.variations.as_ref().map(|found| found.lines()).unwrap_or_default();
+        let mut warnings = run.variations.as_ref().map(VariationReport::lines).unwrap_or_default();
         let other = scene.also_violated.first().map(|(_, text)| text);
         let violation = [&scene.violation].into_iter().chain(other).find(|text| !text.is_empty());
         let text = match violation {
@@ -48,9 +49,12 @@ impl Heading {
         let mut warnings =
             Vec::from_iter(differences.map(|(seed, how)| difference_notice(*seed, how)));
         warnings.extend(sweep.searches_off.iter().cloned());
-        warnings.extend(sweep.known.iter().map(|(name, runs)| {
-            format!("known failure in {}: {name}", crate::text::count_of(*runs, "run"))
-        }));
+        warnings.extend(
+            sweep
+                .known
+                .iter()
+                .map(|(name, runs)| format!("known failure in {}: {name}", count_of(*runs, "run"))),
+        );
         if sweep.failures.is_empty() {
             warnings.extend(Some(sweep.exposure.untested()).filter(|text| !text.is_empty()));
             let not_tested = sweep.exposure.not_tested(&sweep.not_tested);

@@ -524,6 +524,7 @@ fn with_expectations() -> BoxedStrategy<ScenarioFile> {
         messages_max,
     });
     let failure = "\\PC{0,20}".prop_map(|text| RecordedFailure {
+        message: Some(text.clone()),
         id: FailureId { checker: "panic".into(), signature: text.is_ascii().then(|| text.clone()) },
         digest: text.clone(),
         elara: text.clone(),

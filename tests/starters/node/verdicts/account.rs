@@ -111,7 +111,7 @@ fn state_in_real_files_does_not_pass_for_survival() {
             _ = fs::read(folder.join("state"));
         },
         |folder| {
-            _ = OpenOptions::new().read(true).append(true).create(true).open(folder.join("state"))
+            _ = OpenOptions::new().read(true).append(true).create(true).open(folder.join("state"));
         },
         |folder| {
             _ = folder.join("state").exists();

@@ -39,7 +39,7 @@ fn each_form_of_strategy_gets_the_final_checks() {
         |goal| {
             run(config(6), &cases().prop_flat_map(|case| (Just(case), 0..9)), |(case, _)| {
                 check(&case, goal)
-            })
+            });
         },
         |goal| run(config(6), &prop::collection::vec(cases(), 2), |both| check(&both[0], goal)),
         |goal| {

@@ -1,6 +1,6 @@
 //! The commands that a failed test prints run that test, and do not pass with the bug in place.
 
-use std::collections::HashMap;
+use std::hash::RandomState;
 use std::thread;
 
 use elara::prelude::*;
@@ -87,7 +87,7 @@ fn the_run_that_counts_is_marked_in_the_output() {
         let nodes = Nodes::new("counter", 1, move |_| {
             println!("the node starts");
             if role == "with a map" {
-                _ = HashMap::from([(1, 1)]);
+                _ = RandomState::new();
             }
             Counter { sent: 0, highest: 0, check: |_, _| {} }
         });
