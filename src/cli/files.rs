@@ -68,9 +68,10 @@ pub fn open_history(name: &str) -> Result<Box<dyn Read>, Failure> {
     Ok(Box::new(File::open(name).map_err(|error| cannot_read(name, &error))?))
 }
 
-/// Reads a text file that elara wrote.
+/// Reads a text file that elara wrote, and that an editor or a shell may have saved.
 pub fn read_text(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(|error| cannot_read(path.display(), &error))
+    let text = File::open(path).map(elara_scenario::as_utf8).and_then(io::read_to_string);
+    text.map_err(|error| cannot_read(path.display(), &error))
 }
 
 pub fn cannot_read(name: impl Display, error: &io::Error) -> Failure {

@@ -1,8 +1,10 @@
 //! Errors of scenarios: the problem, its location and the fix.
 
 use std::fmt;
+use std::io::Read;
 
 use crate::SIZE_MAX;
+use crate::encoding::as_utf8;
 use crate::json::{Json, Origin};
 use crate::syntax::{self, Diagnosis};
 
@@ -190,8 +192,8 @@ impl Document<'_> {
     }
 }
 
-/// Checks the size and the encoding of a file.
-pub fn decode_text<'a>(file: &str, bytes: &'a [u8]) -> Result<&'a str, ScenarioError> {
+/// Checks the size of a file, and decodes it.
+pub fn decode_text(file: &str, bytes: &[u8]) -> Result<String, ScenarioError> {
     let error = |problem: &str, hint: &str| {
         ScenarioError::new(ErrorLocation::File(file.to_owned()), problem, hint)
     };
@@ -200,16 +202,17 @@ pub fn decode_text<'a>(file: &str, bytes: &'a [u8]) -> Result<&'a str, ScenarioE
         return Err(too_large(file));
     }
 
-    // A byte order mark reveals UTF-16. The mark of UTF-8 is skipped.
-    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return Err(error("the file is UTF-16 text", "save it as UTF-8"));
-    }
-    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-
-    let text = std::str::from_utf8(bytes).map_err(|invalid| {
-        let problem = format!("not UTF-8 text: byte {} is wrong", invalid.valid_up_to() + 1);
-        error(&problem, "a scenario is a JSON file")
+    let mut decoded = Vec::new();
+    as_utf8(bytes).read_to_end(&mut decoded).expect("reading from memory cannot fail");
+    let text = String::from_utf8(decoded).map_err(|invalid| {
+        let valid = &invalid.as_bytes()[..invalid.utf8_error().valid_up_to()];
+        let line = valid.split(|byte| *byte == b'\n').count();
+        error(&format!("line {line} is not UTF-8 text"), "save the file as UTF-8")
     })?;
+    // JSON has no zero bytes, but UTF-16 without a byte order mark has many.
+    if text.contains('\0') {
+        return Err(error("not UTF-8 text: it has zero bytes", "save the file as UTF-8"));
+    }
     if text.trim().is_empty() {
         return Err(error("the file is empty", "`elara new NAME` writes a scenario to start from"));
     }

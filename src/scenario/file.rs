@@ -66,7 +66,7 @@ impl ScenarioFile {
         bytes: &[u8],
         overrides: &[String],
     ) -> Result<Self, ScenarioError> {
-        let text = decode_text(name, bytes)?;
+        let text = &decode_text(name, bytes)?;
         let document = Document { file: name, text, overrides };
         let mut tree = parse_tree(&document, systems)?;
         let mut file = read(&mut tree, systems, Path::new(name))
@@ -111,7 +111,7 @@ impl ScenarioFile {
         paths: &[String],
         problem: &str,
     ) -> Result<ScenarioError, ScenarioError> {
-        let text = decode_text(name, bytes)?;
+        let text = &decode_text(name, bytes)?;
         let document = Document { file: name, text, overrides };
         let tree = parse_tree(&document, &[])?;
 

@@ -18,6 +18,7 @@ mod codec;
 mod comment;
 mod defaults;
 mod distribution;
+mod encoding;
 mod entries;
 mod error;
 pub mod fault;
@@ -77,6 +78,7 @@ use serde_json::Value;
 
 use crate::book::descriptions;
 use crate::codec::{Codec, DURATION, POSITIVE_DURATION, PROBABILITY, TEXT, number, object, word};
+pub use crate::encoding::as_utf8;
 use crate::error::{Decoded, Problem};
 pub use crate::error::{ErrorLocation, ScenarioError, SourceExcerpt, too_large};
 use crate::expectations::{CHECKS, Checks, WatchedMinority};

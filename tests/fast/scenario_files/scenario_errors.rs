@@ -100,15 +100,12 @@ fn a_file_that_is_no_scenario_is_refused() {
         (b"{\"elara\": 1,\n  \"name\"", "s.json:2:8: not JSON: the file ends too early; add `}`"),
         (b"{\"elara\": 1e999}", "s.json:1:15: not JSON: number out of range"),
         (
-            b"\x00\x01\x02",
+            b"\x01\x02",
             "s.json:1:1: not JSON: this is not an object; a scenario begins with `{`, and `elara \
              new NAME` writes one",
         ),
-        (
-            b"{\"a\": \"\xff\"}",
-            "s.json: not UTF-8 text: byte 8 is wrong; a scenario is a JSON file",
-        ),
-        (b"\xff\xfe{\x00}\x00", "s.json: the file is UTF-16 text; save it as UTF-8"),
+        (b"{\"a\": \"\xff\"}", "s.json: line 1 is not UTF-8 text; save the file as UTF-8"),
+        (b"{\x00}\x00", "s.json: not UTF-8 text: it has zero bytes; save the file as UTF-8"),
         (
             b"\xef\xbb\xbf{} {}",
             "s.json:1:4: not JSON: the scenario has ended before this; \
