@@ -16,7 +16,7 @@ use crate::{Checker, Verdict, Violation};
 pub struct SearchOptions {
     /// The number of configurations that a search may visit, for all keys together. Steps are
     /// counted, not timed, so that a verdict is the same on every machine. A million steps take 1
-    /// to 6 s and 50 to 100 MB, and more if a state is a long list.
+    /// to 6 s and 50 to 100 MB, and up to 260 MB if a state is a long list.
     pub steps: u64,
 }
 

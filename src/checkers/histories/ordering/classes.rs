@@ -1,6 +1,8 @@
 //! Interns operations and states. Operations with the same input and the same answer are one
 //! *class*. Each step of the specification is computed once and cached.
 
+use std::hash::{Hash, Hasher};
+
 use elara_base::history::{Operation, Value};
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::SortedMap;
@@ -12,6 +14,24 @@ use crate::models::{Effect, RemainingOperation, RequiredState, SequentialSpecifi
 /// States of different objects have different ids.
 pub(super) type StateId = u32;
 pub(super) type ClassId = u32;
+
+/// The size of one in this many states is measured, and counts for them all.
+const SAMPLE_INTERVAL: u64 = 64;
+
+/// Estimates the memory of a value from the bytes that it hashes.
+#[derive(Default)]
+struct Size(u64);
+
+impl Hasher for Size {
+    fn write(&mut self, bytes: &[u8]) {
+        // A number in a list hashes 16 bytes, and takes 24.
+        self.0 += bytes.len() as u64 * 3 / 2;
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
 
 /// [`RequiredState`] with interned states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +73,8 @@ pub(super) struct Classes<'a, S: SequentialSpecification + ?Sized> {
     /// The object and the value of each state, by id.
     states: Vec<(usize, S::State)>,
     state_index: HashIndex,
+    /// The estimated memory of the states, in bytes.
+    pub state_bytes: u64,
     steps: Vec<CachedStep>,
     step_index: HashIndex,
 }
@@ -66,6 +88,7 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
             class_index: HashIndex::default(),
             states: Vec::new(),
             state_index: HashIndex::default(),
+            state_bytes: 0,
             steps: Vec::new(),
             step_index: HashIndex::default(),
         }
@@ -149,6 +172,11 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
 
         existing.unwrap_or_else(|| {
             let id = self.states.len() as StateId;
+            if u64::from(id) % SAMPLE_INTERVAL == SAMPLE_INTERVAL - 1 {
+                let mut size = Size::default();
+                state.hash(&mut size);
+                self.state_bytes += SAMPLE_INTERVAL * size.finish();
+            }
             self.states.push((object, state));
             self.state_index.insert(hash, id);
             id

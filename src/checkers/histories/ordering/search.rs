@@ -20,6 +20,12 @@ use crate::models::{RemainingOperation, SequentialSpecification};
 /// How many of the next operations that need one exact state are checked for unreachable states.
 const LOOKAHEAD: usize = 16;
 
+/// The states of a search may take this much memory for free. Beyond that, each
+/// [`STATE_BYTES_PER_STEP`] count as a step, so that the budget bounds the memory even if each
+/// state is a long list.
+const FREE_STATE_BYTES: u64 = 256 << 20;
+const STATE_BYTES_PER_STEP: u64 = 256;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ObjectState {
     state: StateId,
@@ -115,7 +121,7 @@ pub(in crate::histories) struct Search<'a, S: SequentialSpecification + ?Sized, 
     ends: Vec<(StateId, Vec<usize>)>,
     /// Whether to search for the longest order, without pruning unreachable states.
     finds_longest: bool,
-    /// The number of visited configurations.
+    /// The number of visited configurations, or what their states count for if that is more.
     pub steps: u64,
     /// The required operations that may take effect next in the current configuration.
     next: Vec<u32>,
@@ -157,7 +163,8 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             if self.steps >= end {
                 return None;
             }
-            self.steps += 1;
+            let charged_bytes = self.classes.state_bytes.saturating_sub(FREE_STATE_BYTES);
+            self.steps = (self.steps + 1).max(charged_bytes / STATE_BYTES_PER_STEP);
             self.stack.last_mut().expect("the top frame was read above").next += 1;
 
             let trail = self.trail.len();

@@ -57,6 +57,18 @@ fn a_search_stops_after_its_steps_and_can_continue() {
 }
 
 #[test]
+fn large_states_use_up_steps_once_the_free_memory_is_taken() {
+    let add =
+        |script, element| call(script, Operation::new("add", Value::Nil, element), Value::Nil);
+    let script = (0..100_i64).fold(Script::new(), add);
+    for (taken, verdict) in [(0, Some(true)), (FREE_STATE_BYTES, None)] {
+        let mut search: Search<'_, Set, RealTime> = search(&Set, &script);
+        search.classes.state_bytes = taken;
+        assert_eq!(search.run(200), verdict);
+    }
+}
+
+#[test]
 fn read_only_operations_take_no_steps() {
     let mut operations = vec![(read(), Value::Int(1)); 10];
     operations.push((write(1), Value::Nil));
