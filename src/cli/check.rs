@@ -100,7 +100,7 @@ impl From<ObjectsArgument> for Objects {
 fn parse_value(text: &str) -> Result<Value, String> {
     // The parser reads whole entries of a history, so the value is wrapped in a dummy one.
     let entry = format!("{{\"process\":0,\"type\":\"invoke\",\"value\":{text}}}");
-    let mut entries = HistoryReader::new("--initial", entry.as_bytes());
+    let mut entries = HistoryReader::new("--initial", entry.as_bytes(), &[]);
     match entries.next() {
         Some(Ok(entry)) => Ok(entry.value),
         _ if text.starts_with(['[', '{', '"']) => Err("this is not valid JSON".to_owned()),

@@ -15,6 +15,8 @@ pub struct OperationReport {
     pub ended: Option<u64>,
     /// The process that invoked it.
     pub process: u64,
+    /// What the report calls that process: its name, or `p` and its number.
+    pub who: String,
     /// The position of its invocation among the entries.
     pub from: usize,
     /// The position of its completion; `None` if it may still take effect.
@@ -69,10 +71,12 @@ impl Recording {
             let index = self.origins[position].index;
             if phase == Phase::Invoke {
                 in_flight.insert(process, operations.len());
+                let name = self.client_names.name(process);
                 operations.push(OperationReport {
                     index,
                     ended: None,
                     process,
+                    who: name.map_or_else(|| format!("p{process}"), str::to_owned),
                     from: position,
                     to: None,
                     label,

@@ -14,6 +14,7 @@
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 mod bank;
+mod by_key;
 mod drawing;
 mod final_reads;
 mod initial_value;
@@ -44,7 +45,7 @@ pub use crate::drawing::OperationReport;
 pub use crate::models::model_named;
 pub use crate::reading::{History, read};
 pub use crate::recorded::Remark;
-use crate::recorded::{Marks, RecordedError, WHOLE_FILE};
+use crate::recorded::{ClientNames, IgnoredInvocations, Marks, RecordedError, WHOLE_FILE};
 use crate::remarks::Remarks;
 pub use crate::remarks::remarks_of;
 
@@ -170,10 +171,11 @@ pub struct Recording {
     remarks: Remarks,
     /// The function of each operation that is not in `events`.
     left_out: Vec<Arc<str>>,
-    /// The number of entries whose process is not a number, apart from the remarks.
+    /// The number of entries that belong to no operation of a client, apart from the remarks.
     ignored_entries: u64,
-    /// The number of invocations among the ignored entries.
-    ignored_invocations: u64,
+    /// The invocations among the ignored entries.
+    ignored_invocations: Vec<IgnoredInvocations>,
+    client_names: ClientNames,
     /// The first line whose entry has no time.
     line_without_time: Option<u64>,
 }
@@ -227,6 +229,8 @@ impl Recording {
         // Only another tool's history may need other options: a run states its own.
         if report.verdict == RunVerdict::Violation && !self.remarks.is_from_a_run {
             report.anomalies[0].evidence.extend(self.hints(level, &assumed, steps));
+            let ignored = self.describe_ignored().map(|ignored| format!("ignored: {ignored}"));
+            report.anomalies[0].evidence.extend(ignored);
         }
         if report.is_out_of_budget && self.model.name == BANK.name {
             report
@@ -234,7 +238,25 @@ impl Recording {
                 .push(format!("the total alone is fast to check: say `--consistency {TOTAL}`"));
         }
 
+        let anomalies = report.anomalies.iter_mut();
+        let texts =
+            anomalies.flat_map(|found| found.evidence.iter_mut().chain([&mut found.message]));
+        for text in texts.chain(&mut report.unknown_because).chain([&mut report.summary]) {
+            self.client_names.restore(text);
+        }
         Ok(report)
+    }
+
+    /// One text for each process whose invocations are not in the history.
+    fn describe_ignored(&self) -> impl Iterator<Item = String> {
+        self.ignored_invocations.iter().map(|ignored| {
+            let IgnoredInvocations { process, count, line, function } = ignored;
+            let operations = count_of(*count, "operation");
+            format!(
+                "{operations} of process {process}, which is not a client, beginning with \
+                 `{function}` on line {line}"
+            )
+        })
     }
 
     /// Suggests the options under which the history has no violation.
@@ -314,10 +336,7 @@ impl Recording {
         report
             .not_checked
             .extend(operations::counts_by_function(self.left_out.iter().map(Arc::as_ref)));
-        if self.ignored_invocations > 0 {
-            let invocations = count_of(self.ignored_invocations, "operation");
-            report.not_checked.push(format!("{invocations} whose process is not a number"));
-        }
+        report.not_checked.extend(self.describe_ignored());
 
         if let Some(anomaly) = report.anomalies.first() {
             report.verdict = RunVerdict::Violation;
@@ -337,7 +356,7 @@ impl Recording {
         let ignored = self.ignored_entries;
         if report.verdict == RunVerdict::Unknown && ignored > 0 {
             let note =
-                format!("{ignored} entries were ignored because their process is not a number");
+                format!("{ignored} entries were ignored because their process is not a client");
             report.unknown_because.push(note);
         }
         Ok(report)
@@ -355,7 +374,9 @@ impl Recording {
     fn malformed_error(&self, error: &Malformed) -> RecordedError {
         let position = self.origins.partition_point(|origin| origin.index < error.index);
         let line = self.origins.get(position).map_or(WHOLE_FILE, |origin| origin.line);
-        self.error_at(line, error.message.clone())
+        let mut message = error.message.clone();
+        self.client_names.restore(&mut message);
+        self.error_at(line, message)
     }
 
     fn count_events(&self, phase: Phase) -> u64 {

@@ -2,17 +2,19 @@
 //! the types of the values.
 
 use elara_base::history::{
-    CallPart, EndedBy, Function, FunctionName, HistoryEvent, Lateness, Operation, Phase, Value,
-    ValueShape,
+    CallPart, EndedBy, Fails, Function, FunctionName, HistoryEvent, Lateness, Operation, Phase,
+    Value, ValueShape,
 };
 use elara_base::primitives::ids::{ClientId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_scenario::{name_hint, one_of};
 use elara_workloads::Workload;
+use elara_workloads::bank::BANK;
 use elara_workloads::log::KAFKA;
+use elara_workloads::mutex::{FENCED_LOCK, MUTEX};
 
-use crate::recorded::HistoryEntry;
+use crate::recorded::{HistoryEntry, MissingValue};
 use crate::{Objects, logs, models, transactions};
 
 /// Collects the operations of a history.
@@ -25,6 +27,8 @@ pub(super) struct Operations<'a> {
     in_flight: SortedMap<u64, PendingOperation>,
     /// The time of the latest event.
     at: Instant,
+    /// Whether the history is from a run, in which events with the same time are simultaneous.
+    is_from_a_run: bool,
     pub history: Vec<HistoryEvent>,
 }
 
@@ -38,7 +42,7 @@ struct PendingOperation {
 }
 
 impl<'a> Operations<'a> {
-    pub fn new(model: &'a Workload, objects: Objects) -> Self {
+    pub fn new(model: &'a Workload, objects: Objects, is_from_a_run: bool) -> Self {
         let objects = if model.has_many_objects { objects } else { Objects::One };
         Self {
             model,
@@ -46,6 +50,7 @@ impl<'a> Operations<'a> {
             decided_on_line: None,
             in_flight: SortedMap::new(),
             at: Instant::ZERO,
+            is_from_a_run,
             history: Vec::new(),
         }
     }
@@ -69,9 +74,11 @@ impl<'a> Operations<'a> {
             }
         };
 
-        // Without times, only the order counts.
-        let time = entry.time.unwrap_or_else(|| self.at.as_nanos().saturating_add(1));
-        self.at = self.at.max(Instant::from_nanos(time));
+        // Some checkers compare times. A clock that is coarse, late or missing must not hide the
+        // order of the entries from them.
+        let step = u64::from(!self.is_from_a_run || entry.time.is_none());
+        let earliest = self.at.as_nanos().saturating_add(step);
+        self.at = Instant::from_nanos(earliest.max(entry.time.unwrap_or(0)));
 
         let ended_by =
             if entry.phase == Phase::Invoke { EndedBy::Nothing } else { EndedBy::Answer };
@@ -98,6 +105,12 @@ impl<'a> Operations<'a> {
         if self.is_kafka() {
             let (key, value) = logs::key_and_value(&function, entry)?;
             return Ok((Operation { function, key, value }, Value::Nil));
+        }
+
+        if let Some(missing) = &entry.missing_value
+            && self.needs_argument(function.definition())
+        {
+            return Err(missing_value_error(function, missing, "its argument"));
         }
 
         let &Function { argument: shape, result: result_shape, import, .. } = function.definition();
@@ -140,7 +153,16 @@ impl<'a> Operations<'a> {
         prefilled: &Value,
         entry: &HistoryEntry,
     ) -> Result<Operation, String> {
-        let &Function { result: shape, import, .. } = invoked.function.definition();
+        let &Function { result: shape, reply, import, .. } = invoked.function.definition();
+        // Some writers omit a key whose value is nil. That is certain only if no other key could
+        // hold the result.
+        if let Some(missing) = &entry.missing_value
+            && missing.other_key.is_some()
+            && reply.is_some()
+        {
+            return Err(missing_value_error(invoked.function, missing, "its result, even nil,"));
+        }
+
         let (key, value) = match (&entry.value, self.objects) {
             _ if self.is_kafka() => logs::key_and_value(&invoked.function, entry)?,
             // An empty result still belongs to the key of the invocation.
@@ -167,7 +189,45 @@ impl<'a> Operations<'a> {
                 invoked.function
             ));
         }
+        if shape == ValueShape::Argument && !self.is_from_a_run {
+            self.check_acknowledgement(&invoked, &value)?;
+        }
         Ok(Operation { value, ..invoked })
+    }
+
+    /// The checkers ignore the result of a function such as `write`. Fails if that result shows
+    /// that the operation was not as invoked.
+    fn check_acknowledgement(&self, invoked: &Operation, result: &Value) -> Result<(), String> {
+        let function = invoked.function;
+        if *result == invoked.value || *result == Value::Nil {
+            return Ok(());
+        }
+
+        if function.definition().fails == Fails::OnConflict && *result == Value::from("false") {
+            return Err(format!(
+                "`{function}` is answered with false, but `ok` says that it took effect; if it did \
+                 not, give it the type `fail`"
+            ));
+        }
+        let is_plain_success = ["true", "ok", "OK"].map(Value::from).contains(result);
+        if invoked.value == Value::Nil
+            && self.needs_argument(function.definition())
+            && !is_plain_success
+        {
+            return Err(format!(
+                "`{function}` was invoked with nil and is answered with {result}; put its argument \
+                 in the invocation"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Whether a function has an argument that may be nil, so that its type cannot show that it is
+    /// missing. Jepsen's mutexes have no owners, and the total of a bank needs no amounts.
+    fn needs_argument(&self, function: &Function) -> bool {
+        matches!(function.argument, ValueShape::Any | ValueShape::Text)
+            && !function.request.is_empty()
+            && ![&MUTEX, &FENCED_LOCK, &BANK].contains(&self.model)
     }
 
     fn is_kafka(&self) -> bool {
@@ -252,4 +312,11 @@ impl<'a> Operations<'a> {
             ),
         }
     }
+}
+
+/// The message for an entry without the key `value`, which must hold `content`.
+fn missing_value_error(function: FunctionName, missing: &MissingValue, content: &str) -> String {
+    let instead =
+        missing.other_key.as_ref().map(|key| format!(", but `{key}`")).unwrap_or_default();
+    format!("the `{function}` has no `value`{instead}; put {content} under the key `value`")
 }

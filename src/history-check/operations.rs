@@ -13,16 +13,12 @@ use elara_scenario::workload::why_level_cannot_judge;
 use elara_workloads::bank::{BANK, TOTAL, constant_total};
 use elara_workloads::key_value::has_registers;
 use elara_workloads::level::{Conditions, Level, Method};
+use elara_workloads::set::BROADCAST;
 
+use crate::by_key::{Verdicts, check_each_key, first_failing_key};
 use crate::final_reads::{late_updates, observes_state};
 use crate::recorded::{RecordedError, WHOLE_FILE};
-use crate::{AnomalyReport, Assumed, CheckReport, KeyCounts, Origin, Recording, bank, logs};
-
-/// The verdicts of a level, each with the name of its property.
-type Verdicts = Vec<(&'static str, HistoryVerdict)>;
-
-/// The minimum number of search steps for checking a single key again.
-const KEY_STEPS_MIN: u64 = 1 << 12;
+use crate::{AnomalyReport, Assumed, CheckReport, Origin, Recording, bank, logs};
 
 impl Recording {
     /// Checks the history at a consistency level, with at most `steps` search steps. Adds the
@@ -84,18 +80,8 @@ impl Recording {
             return Err(self.error_at(WHOLE_FILE, format!("a {model} cannot start with {initial}")));
         }
 
-        // Some levels only count events, and would mix up the objects of a model whose first level
-        // searches each object alone. Those levels accept only one key.
-        let needs_single_object =
-            matches!(level.method, Method::Observer(_)) && (self.model.levels)()[0].is_search();
         for (event, origin) in history.iter().zip(&self.origins) {
-            let problem = if needs_single_object && event.operation.key != history[0].operation.key
-            {
-                Some(format!("the level `{}` can judge only one object", level.name))
-            } else {
-                why_level_cannot_judge(level, &event.operation.function)
-            };
-            if let Some(problem) = problem {
+            if let Some(problem) = why_level_cannot_judge(level, &event.operation.function) {
                 let message = format!("{problem}; `elara explain {model}` shows the other levels");
                 return Err(self.error_at(origin.line, message));
             }
@@ -154,7 +140,11 @@ impl Recording {
             note_unchecked(late, "update", "too late for the final reads");
         }
 
-        let mut verdicts = level.check(&history, conditions);
+        let mut verdicts = if self.knows_only_one_object(level) {
+            check_each_key(report, &history, |part| level.check(part, conditions))
+        } else {
+            level.check(&history, conditions)
+        };
         if let Some(model) = level.model {
             let is_checked = |event: &HistoryEvent| model.effect(&event.operation).is_some();
             let skipped =
@@ -182,6 +172,14 @@ impl Recording {
             level.check(part, &Conditions { search: SearchOptions { steps }, ..conditions.clone() })
         };
         first_failing_key(report, &history, verdicts, conditions.search.steps, check_key)
+    }
+
+    /// Whether the level only counts events, although the model has independent objects. Its
+    /// checker would mix them up.
+    fn knows_only_one_object(&self, level: &Level) -> bool {
+        let has_objects =
+            self.model == BROADCAST || (self.model.levels)().iter().any(Level::is_search);
+        has_objects && matches!(level.method, Method::Observer(_))
     }
 
     /// Turns `Ok` into `Vacuous` if the history has no response that could have been wrong.
@@ -333,72 +331,4 @@ pub(super) fn counts_by_function<'a>(functions: impl Iterator<Item = &'a str>) -
         .into_iter()
         .map(|(function, count)| format!("{} of `{function}`", count_of(count, "operation")))
         .collect()
-}
-
-/// If a history of several keys fails, checks each key alone, and counts those that fail. Returns
-/// the verdicts on the key that fails first.
-fn first_failing_key(
-    report: &mut CheckReport,
-    history: &[HistoryEvent],
-    verdicts: Verdicts,
-    steps: u64,
-    check: impl Fn(&[HistoryEvent], u64) -> Verdicts,
-) -> Verdicts {
-    let Some(mut first_position) = violation_position(&verdicts) else { return verdicts };
-
-    let mut positions_by_key: SortedMap<&Value, Vec<usize>> = SortedMap::new();
-    for (position, event) in history.iter().enumerate() {
-        positions_by_key.entry(&event.operation.key).or_default().push(position);
-    }
-
-    // One key is already known to fail, so only the others need a check.
-    positions_by_key.remove(&history[first_position].operation.key);
-    if positions_by_key.is_empty() {
-        return verdicts;
-    }
-
-    let mut counts = KeyCounts { all: positions_by_key.len() as u64 + 1, failing: 1, undecided: 0 };
-    let steps_per_key = (steps / counts.all).max(KEY_STEPS_MIN);
-    let mut first_verdicts = verdicts;
-    for positions in positions_by_key.values() {
-        let part: Vec<HistoryEvent> =
-            positions.iter().map(|&position| history[position].clone()).collect();
-        let verdicts = renumber(check(&part, steps_per_key), positions);
-
-        if let Some(position) = violation_position(&verdicts) {
-            counts.failing += 1;
-            if position < first_position {
-                first_position = position;
-                first_verdicts = verdicts;
-            }
-        } else if verdicts.iter().any(|(_, verdict)| matches!(verdict, HistoryVerdict::Unknown(_)))
-        {
-            counts.undecided += 1;
-        }
-    }
-
-    report.keys = Some(counts);
-    first_verdicts
-}
-
-/// The position of an operation that proves a violation, if there is one.
-fn violation_position(verdicts: &Verdicts) -> Option<usize> {
-    verdicts.iter().find_map(|(_, verdict)| match verdict {
-        HistoryVerdict::Violation(found) => found.prefix.or(found.operations.iter().max().copied()),
-        _ => None,
-    })
-}
-
-/// Turns positions in a part of a history into positions in the whole.
-fn renumber(mut verdicts: Verdicts, positions: &[usize]) -> Verdicts {
-    for (_, verdict) in &mut verdicts {
-        if let HistoryVerdict::Violation(Counterexample { operations, prefix, order, .. }) = verdict
-        {
-            for position in operations.iter_mut().chain(prefix).chain(order) {
-                *position = positions[*position];
-            }
-            operations.dedup();
-        }
-    }
-    verdicts
 }

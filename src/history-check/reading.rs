@@ -50,7 +50,7 @@ pub fn read(
     };
 
     // Read ahead: past the leading remarks, and far enough to guess the model if none is given.
-    let mut reader = HistoryReader::new(file, input);
+    let mut reader = HistoryReader::new(file, input, known);
     let head_len = if model.is_some() { 1 } else { ENTRIES_FOR_GUESS };
     let head: Vec<HistoryEntry> = reader.by_ref().take(head_len).collect::<Result<_, _>>()?;
     let declared = parse_remarks(reader.remarks())?;
@@ -65,7 +65,7 @@ pub fn read(
     let is_declared_model = declared.model.is_some_and(|declared| declared.name == model.name);
     let data_type = data_type(&model);
 
-    let mut operations = objects::Operations::new(&model, objects);
+    let mut operations = objects::Operations::new(&model, objects, declared.is_from_a_run);
     let mut transactions = Vec::new();
     let mut origins = Vec::new();
     let mut left_out = Vec::new();
@@ -131,6 +131,7 @@ pub fn read(
         left_out,
         ignored_entries: reader.ignored(),
         ignored_invocations: reader.ignored_invocations(),
+        client_names: reader.client_names().clone(),
         line_without_time,
     })))
 }

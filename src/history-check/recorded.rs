@@ -10,8 +10,8 @@
 //! error names its line. Only the last event of each process stays in memory.
 //!
 //! The fields that affect the verdict are checked strictly: process, type, function, value and
-//! order. Other keys are ignored, and so are entries whose process is not a number, such as
-//! `:nemesis`. Those of the process `elara` are [remarks](Remark).
+//! order. Only their spelling is free. Other keys are ignored, and so are the entries of a process
+//! that is not a client, such as `:nemesis`. Those of the process `elara` are [remarks](Remark).
 //!
 //! Numbers beyond 64 bits, fractions, booleans, keywords, symbols and characters become strings. A
 //! set becomes the sorted list of its elements, a map the sorted list of its pairs. The tag of a
@@ -20,25 +20,36 @@
 mod bytes;
 mod edn;
 mod fields;
+mod functions;
 mod json;
+mod limits;
+mod names;
+mod numbers;
 mod processes;
 #[cfg(test)]
 mod tests;
+mod times;
 
 use std::fmt;
 use std::io::Read;
 use std::sync::Arc;
 
 use elara_base::history::{Phase, Value};
+use elara_scenario::as_utf8;
+use elara_workloads::Workload;
 
 use crate::recorded::bytes::Bytes;
 use crate::recorded::edn::EdnParser;
 use crate::recorded::fields::Fields;
+use crate::recorded::functions::Functions;
 use crate::recorded::json::JsonParser;
+use crate::recorded::limits::Size;
+pub(crate) use crate::recorded::names::ClientNames;
+pub(crate) use crate::recorded::processes::IgnoredInvocations;
 use crate::recorded::processes::Processes;
 
-/// The maximum nesting of lists.
-const DEPTH_MAX: usize = 64;
+/// The fix for bytes that no history has.
+const NOT_TEXT: &str = "decompress the file, remove its colour codes, or save it as UTF-8";
 
 /// The line of an error that is about the whole file.
 pub(crate) const WHOLE_FILE: u64 = 0;
@@ -50,7 +61,7 @@ pub struct HistoryEntry {
     pub line: u64,
     /// The index of the entry: as recorded, or else the previous one plus 1. The first is 0.
     pub index: u64,
-    /// The process.
+    /// The process. A client with a name has a number above `i64::MAX`.
     pub process: u64,
     /// The phase.
     pub phase: Phase,
@@ -58,12 +69,21 @@ pub struct HistoryEntry {
     pub function: Arc<str>,
     /// The argument or the result.
     pub value: Value,
+    /// `Some` if `value` is nil only because the entry lacks that key.
+    pub missing_value: Option<MissingValue>,
     /// The recorded time in nanoseconds.
     pub time: Option<u64>,
     /// The invocation that this entry completes; `None` for an invocation.
     pub invoked: Option<Invocation>,
     /// The marks of Jepsen's generators.
     pub marks: Marks,
+}
+
+/// The lack of the key `value` in an entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MissingValue {
+    /// An unknown key that may hold the value instead.
+    pub other_key: Option<String>,
 }
 
 /// The keys with which Jepsen marks an operation.
@@ -150,49 +170,55 @@ enum Syntax {
 /// ```
 /// # use elara_history_check::recorded::HistoryReader;
 /// let text = "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value 3}";
-/// let entries: Vec<_> = HistoryReader::new("my.edn", text.as_bytes()).collect::<Result<_, _>>()?;
+/// let reader = HistoryReader::new("my.edn", text.as_bytes(), &elara_workloads::known(&[]));
+/// let entries: Vec<_> = reader.collect::<Result<_, _>>()?;
 /// assert_eq!(entries[1].value, 3.into());
 /// # Ok::<(), elara_history_check::recorded::RecordedError>(())
 /// ```
 #[derive(Debug)]
-pub struct HistoryReader<R> {
+pub struct HistoryReader<'a> {
     file: String,
-    bytes: Bytes<R>,
+    bytes: Bytes<Box<dyn Read + 'a>>,
     syntax: Option<Syntax>,
+    functions: Functions,
     processes: Processes,
+    size: Size,
     ignored: u64,
-    ignored_invocations: u64,
     remarks: Vec<Remark>,
     is_finished: bool,
 }
 
-impl<R: Read> HistoryReader<R> {
+impl<'a> HistoryReader<'a> {
     /// Reads `input`. The file name appears in errors; if it ends in `.edn`, ambiguous input is
-    /// read as EDN.
-    pub fn new(file: &str, input: R) -> Self {
+    /// read as EDN. The functions of the `known` models show which processes are clients.
+    pub fn new(file: &str, input: impl Read + 'a, known: &[Workload]) -> Self {
         Self {
             file: file.to_owned(),
-            bytes: Bytes::new(input),
+            bytes: Bytes::new(Box::new(as_utf8(input))),
             syntax: None,
+            functions: Functions::of(known),
             processes: Processes::default(),
+            size: Size::default(),
             ignored: 0,
-            ignored_invocations: 0,
             remarks: Vec::new(),
             is_finished: false,
         }
     }
 
-    /// The number of entries ignored so far, because their process is not a number.
+    /// The number of entries ignored so far, because they belong to no operation of a client.
     #[must_use]
     pub const fn ignored(&self) -> u64 {
         self.ignored
     }
 
-    /// How many of the ignored entries are invocations. Jepsen's nemesis has none, so they may be
+    /// The invocations among the ignored entries. A report lists them, because they may be
     /// operations of clients.
-    #[must_use]
-    pub const fn ignored_invocations(&self) -> u64 {
-        self.ignored_invocations
+    pub(crate) fn ignored_invocations(&self) -> Vec<IgnoredInvocations> {
+        self.processes.ignored_invocations.values().cloned().collect()
+    }
+
+    pub(crate) const fn client_names(&self) -> &ClientNames {
+        &self.processes.names
     }
 
     /// The remarks so far.
@@ -201,33 +227,52 @@ impl<R: Read> HistoryReader<R> {
         &self.remarks
     }
 
-    /// An error about an entry of this history.
-    #[must_use]
-    pub fn error_at(&self, line: u64, message: impl Into<String>) -> RecordedError {
-        RecordedError { file: self.file.clone(), line, message: message.into() }
+    fn error_at(&self, line: u64, mut message: String) -> RecordedError {
+        self.client_names().restore(&mut message);
+        RecordedError { file: self.file.clone(), line, message }
     }
 
     /// The next entry of a client; `None` at the end. Collects the remarks on the way, and counts
-    /// the other entries whose process is not a number.
+    /// the other entries.
     fn next_entry(&mut self) -> Result<Option<HistoryEntry>, LineError> {
         if self.syntax.is_none() {
-            self.syntax = Some(detect_syntax(self.bytes.head()?, &self.file));
+            let head = self.bytes.head()?;
+            // The start of most archives, and of UTF-16 without a byte order mark.
+            if head
+                .iter()
+                .take(4)
+                .any(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace())
+            {
+                return Err(LineError::new(WHOLE_FILE, format!("not plain text; {NOT_TEXT}")));
+            }
+            self.syntax = Some(detect_syntax(head, &self.file));
         }
 
         while let Some(fields) = self.next_fields()? {
-            if let Some(parsed) = fields.parse()? {
-                return self.processes.add(parsed).map(Some);
+            let line = fields.line;
+            let at_line = |message| LineError::new(line, message);
+            self.size.count().map_err(at_line)?;
+
+            if let Some(client) = self.processes.client_of(&fields, &self.functions)? {
+                self.size.keep(fields.value()).map_err(at_line)?;
+                return self.processes.add(fields.parse(client, &self.functions)?).map(Some);
             }
 
             self.processes.ignore(&fields)?;
             if let Some(remark) = fields.remark()? {
+                self.size.keep(&remark.value).map_err(at_line)?;
                 self.remarks.push(remark);
                 continue;
             }
 
             self.ignored += 1;
-            self.ignored_invocations += u64::from(fields.is_invocation());
+            if matches!(fields.phase(), Ok(Phase::Invoke)) {
+                self.size.keep(&fields.process()?).map_err(at_line)?;
+                self.processes.ignore_invocation(&fields, fields.function(&self.functions)?)?;
+            }
         }
+
+        self.processes.times.finish()?;
         Ok(None)
     }
 
@@ -239,7 +284,7 @@ impl<R: Read> HistoryReader<R> {
     }
 }
 
-impl<R: Read> Iterator for HistoryReader<R> {
+impl Iterator for HistoryReader<'_> {
     type Item = Result<HistoryEntry, RecordedError>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -265,8 +310,8 @@ fn detect_syntax(head: &[u8], name: &str) -> Syntax {
     }
 
     let is_edn = match (first, non_blank.next()) {
-        // A JSON object begins with a key in quotes.
-        (Some(b'{'), Some(second)) => second != b'"',
+        // A JSON object begins with a key in quotes. Its parser explains single ones.
+        (Some(b'{'), Some(second)) => !matches!(second, b'"' | b'\''),
         (Some(b'#' | b';' | b'('), _) => true,
         _ => name.to_ascii_lowercase().ends_with(".edn"),
     };
@@ -281,11 +326,6 @@ fn describe_byte(byte: Option<u8>) -> String {
         Some(byte) if byte.is_ascii_graphic() => format!("`{}`", byte as char),
         Some(byte) => format!("the byte {byte:#04x}"),
     }
-}
-
-/// The number if it fits into 64 bits, or else its text.
-fn number_value(token: &str) -> Value {
-    token.parse().map_or_else(|_| Value::from(token), Value::Int)
 }
 
 /// The value of a set, or of a map given as its pairs.

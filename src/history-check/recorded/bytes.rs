@@ -3,14 +3,14 @@
 use std::fmt;
 use std::io::{ErrorKind, Read};
 
-use crate::recorded::{LineError, describe_byte};
+use crate::recorded::limits::check_entry_size;
+use crate::recorded::{LineError, NOT_TEXT, describe_byte};
 
 const BUFFER_BYTES: usize = 1 << 16;
 /// The number of bytes that are read to detect the syntax.
 const HEAD_BYTES: usize = 1 << 12;
-/// The maximum length of a token.
-const TOKEN_MAX: usize = 1 << 24;
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+/// The first byte of a byte order mark.
+const MARK_START: u8 = 0xef;
 
 /// The unread bytes of the input.
 pub(super) struct Bytes<R> {
@@ -20,6 +20,9 @@ pub(super) struct Bytes<R> {
     end: usize,
     line: u64,
     column: u64,
+    follows_cr: bool,
+    /// The number of bytes since the end of the previous entry.
+    entry_size: u64,
 }
 
 impl<R> fmt::Debug for Bytes<R> {
@@ -37,6 +40,8 @@ impl<R: Read> Bytes<R> {
             end: 0,
             line: 1,
             column: 1,
+            follows_cr: false,
+            entry_size: 0,
         }
     }
 
@@ -53,12 +58,12 @@ impl<R: Read> Bytes<R> {
     /// The first bytes of the file. Call it before any other method.
     pub fn head(&mut self) -> Result<&[u8], LineError> {
         while self.end < HEAD_BYTES && self.fill()? > 0 {}
+        Ok(&self.buffer[..self.end])
+    }
 
-        // Some programs write a byte order mark, although UTF-8 needs none.
-        if self.buffer[..self.end].starts_with(BYTE_ORDER_MARK) {
-            self.position = BYTE_ORDER_MARK.len();
-        }
-        Ok(&self.buffer[self.position..self.end])
+    /// Notes that the following bytes count for the size of the next entry.
+    pub const fn end_entry(&mut self) {
+        self.entry_size = 0;
     }
 
     /// Reads more bytes into the buffer; returns their number.
@@ -89,14 +94,18 @@ impl<R: Read> Bytes<R> {
         let byte = self.peek()?;
         if byte.is_some() {
             self.position += 1;
+            self.entry_size += 1;
+            // Checking costs a request for memory, so it happens once per buffer.
+            if self.entry_size % BUFFER_BYTES as u64 == 1 {
+                check_entry_size(self.entry_size).map_err(|message| self.error(message))?;
+            }
         }
 
-        if byte == Some(b'\n') {
-            self.line += 1;
-            self.column = 1;
-        } else {
-            self.column += 1;
-        }
+        // A line ends with LF, CR, or both.
+        let is_line_end = matches!(byte, Some(b'\n' | b'\r'));
+        self.line += u64::from(is_line_end && !(self.follows_cr && byte == Some(b'\n')));
+        self.column = if is_line_end { 1 } else { self.column + 1 };
+        self.follows_cr = byte == Some(b'\r');
         Ok(byte)
     }
 
@@ -106,7 +115,7 @@ impl<R: Read> Bytes<R> {
         while let Some(byte) = self.peek()?
             && predicate(byte)
         {
-            self.push(&mut taken, byte)?;
+            taken.push(byte);
             self.next()?;
         }
         Ok(taken)
@@ -119,19 +128,19 @@ impl<R: Read> Bytes<R> {
                 "expected {expected}, but the file ends here: it is cut off; complete or delete \
                  the last entry"
             )),
-            Ok(found) => self.error(format!("expected {expected}, found {}", describe_byte(found))),
+            Ok(Some(byte)) => {
+                let hint = match byte {
+                    MARK_START => "; remove the byte order mark of each file that was joined",
+                    _ if byte.is_ascii_graphic() || byte.is_ascii_whitespace() => "",
+                    _ => &format!("; {NOT_TEXT}"),
+                };
+                self.error(format!(
+                    "expected {expected}, found {}{hint}",
+                    describe_byte(Some(byte))
+                ))
+            }
             Err(error) => error,
         }
-    }
-
-    /// Appends a byte to a token of limited length.
-    pub fn push(&self, token: &mut Vec<u8>, byte: u8) -> Result<(), LineError> {
-        if token.len() == TOKEN_MAX {
-            let limit = TOKEN_MAX >> 20;
-            return Err(self.error(format!("a text is longer than {limit} MiB; shorten it")));
-        }
-        token.push(byte);
-        Ok(())
     }
 
     pub fn decode_utf8(&self, bytes: Vec<u8>) -> Result<String, LineError> {

@@ -4,13 +4,16 @@
 //! The parser accepts everything that Clojure prints, because Jepsen prints exceptions, objects and
 //! times in operations. Source: <https://github.com/edn-format/edn>.
 
+use std::fmt::Write;
 use std::io::Read;
 
 use elara_base::history::Value;
 
 use crate::recorded::bytes::Bytes;
 use crate::recorded::fields::Fields;
-use crate::recorded::{DEPTH_MAX, LineError, describe_byte, json, number_value, sorted_list};
+use crate::recorded::limits::{DEPTH_MAX, too_deep};
+use crate::recorded::numbers::number_value;
+use crate::recorded::{LineError, describe_byte, json, sorted_list};
 
 /// The position of the parser in the file.
 #[derive(Debug, Default)]
@@ -55,6 +58,10 @@ impl EdnParser {
                             expect_value(bytes, 1)?;
                         }
                         Some(b'{') => return Err(bytes.expected("a map, not a set")),
+                        Some(byte) if !is_symbol_byte(byte) => {
+                            let message = "`#` begins no comment in a history; delete the line";
+                            return Err(bytes.error(message.to_owned()));
+                        }
                         _ => {
                             bytes.take_while(is_symbol_byte)?;
                         }
@@ -96,7 +103,7 @@ impl EdnParser {
 fn skip_whitespace(bytes: &mut Bytes<impl Read>) -> Result<Option<u8>, LineError> {
     loop {
         match bytes.peek()? {
-            Some(b';') => while !matches!(bytes.next()?, None | Some(b'\n')) {},
+            Some(b';') => while !matches!(bytes.next()?, None | Some(b'\n' | b'\r')) {},
             Some(byte) if byte.is_ascii_whitespace() || byte == b',' => {
                 bytes.next()?;
             }
@@ -114,9 +121,7 @@ const fn is_symbol_byte(byte: u8) -> bool {
 /// Reads the next value or closing bracket. `depth` is its level of nesting, which is limited.
 fn read_form(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Form, LineError> {
     if depth > DEPTH_MAX {
-        return Err(
-            bytes.error(format!("lists are nested more than {DEPTH_MAX} deep; flatten them"))
-        );
+        return Err(bytes.error(too_deep()));
     }
 
     let value = loop {
@@ -154,10 +159,10 @@ fn read_form(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Form, LineErr
                     bytes.next()?;
                     break sorted_list(read_sequence(bytes, depth, b'}')?);
                 }
-                // The text of a regular expression.
-                Some(b'"') => {}
-                // `##Inf`, `##NaN`.
-                Some(b'#') => {
+                // A regular expression, whose escapes are its own.
+                Some(b'"') => break Value::Text(read_quoted(bytes)?.into()),
+                // `##Inf`, `##NaN`, or a variable such as `#'user/f`.
+                Some(b'#' | b'\'') => {
                     let token = bytes.take_while(is_symbol_byte)?;
                     break Value::Text(format!("#{}", bytes.decode_utf8(token)?).into());
                 }
@@ -234,39 +239,45 @@ fn read_atom(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
         return Ok(Value::Nil);
     }
 
-    // The suffix `N` marks an arbitrary-precision integer.
-    let whole = token.strip_suffix('N').unwrap_or(&token);
-    let digits = whole.strip_prefix(['-', '+']).unwrap_or(whole);
-    if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Ok(number_value(whole));
-    }
-    Ok(Value::Text(token.into()))
+    // The suffixes mark an integer and a decimal of arbitrary precision.
+    let number = number_value(token.strip_suffix(['N', 'M']).unwrap_or(&token));
+    Ok(number.unwrap_or_else(|| Value::Text(token.into())))
 }
 
 /// Reads a string; the next byte is its opening quote. It is like a string in JSON, but may contain
 /// control characters.
 fn read_string(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
     let line = bytes.line();
+
+    // Escape the control characters, so that the JSON parser can decode the string.
+    let mut quoted = String::from('"');
+    let mut is_escaped = false;
+    for character in read_quoted(bytes)?.chars() {
+        if character < ' ' && !is_escaped {
+            _ = write!(quoted, "\\u{:04x}", u32::from(character));
+        } else {
+            quoted.push(character);
+        }
+        is_escaped = character == '\\' && !is_escaped;
+    }
+    json::parse_string(&(quoted + "\""), line)
+}
+
+/// Reads the text between two quotes, as it is written; the next byte is the first quote.
+fn read_quoted(bytes: &mut Bytes<impl Read>) -> Result<String, LineError> {
     bytes.next()?;
 
-    // Copy the string with its control characters escaped, so that the JSON parser can decode it.
-    let mut quoted = vec![b'"'];
+    let mut text = Vec::new();
     let mut is_escaped = false;
     loop {
-        let Some(byte) = bytes.next()? else {
-            return Err(bytes.expected("the quote that ends the text"));
-        };
-
-        if byte < b' ' && !is_escaped {
-            format!("\\u{byte:04x}").bytes().try_for_each(|byte| bytes.push(&mut quoted, byte))?;
-        } else {
-            bytes.push(&mut quoted, byte)?;
+        match bytes.next()? {
+            None => return Err(bytes.expected("the quote that ends the text")),
+            Some(b'"') if !is_escaped => return bytes.decode_utf8(text),
+            Some(byte) => {
+                text.push(byte);
+                is_escaped = byte == b'\\' && !is_escaped;
+            }
         }
-
-        if byte == b'"' && !is_escaped {
-            return json::parse_string(&bytes.decode_utf8(quoted)?, line);
-        }
-        is_escaped = byte == b'\\' && !is_escaped;
     }
 }
 

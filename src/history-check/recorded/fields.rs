@@ -1,12 +1,16 @@
 //! The fields of an entry: selects the known keys of an object or a map, and validates their
 //! values.
 
+use std::borrow::Cow;
 use std::io::Read;
 use std::sync::Arc;
 
 use elara_base::history::{Phase, Value};
+use elara_base::words::join_list;
 
 use crate::recorded::bytes::Bytes;
+use crate::recorded::functions::{Functions, respell_micro_operations};
+use crate::recorded::numbers::number_value;
 use crate::recorded::{LineError, Marks, Remark};
 
 /// An entry that is not yet matched with its invocation.
@@ -17,7 +21,10 @@ pub(super) struct ParsedEntry {
     pub process: u64,
     pub phase: Phase,
     pub function: Arc<str>,
-    pub value: Value,
+    /// `None` if the entry has no such key.
+    pub value: Option<Value>,
+    /// The keys that elara does not know, with their values.
+    pub others: Vec<(String, Value)>,
     pub time: Option<u64>,
     pub marks: Marks,
 }
@@ -27,6 +34,7 @@ pub(super) struct ParsedEntry {
 pub(super) struct Fields {
     pub line: u64,
     values: [Option<Value>; KEYS.len()],
+    others: Vec<(String, Value)>,
 }
 
 /// The known keys, in the order of [`Fields::values`].
@@ -40,6 +48,23 @@ const VALUE: usize = 4;
 const TIME: usize = 5;
 const FINAL: usize = 6;
 const SEEK_TO_BEGINNING: usize = 7;
+
+/// Jepsen's time or index of an entry that has none.
+const ABSENT: i64 = -1;
+/// An error names at most this many unknown keys.
+const KEYS_SHOWN: usize = 8;
+
+/// A key, a type or a function as elara spells it: `Commit_Offsets` and `:commit-offsets` are
+/// `commit-offsets`.
+pub(super) fn plain_name(name: &str) -> Cow<'_, str> {
+    let name = name.trim();
+    let name = name.strip_prefix(':').unwrap_or(name);
+    if name.bytes().any(|byte| byte.is_ascii_uppercase() || byte == b'_') {
+        name.to_ascii_lowercase().replace('_', "-").into()
+    } else {
+        name.into()
+    }
+}
 
 impl Fields {
     /// Reads the entry that begins here. `read` parses its syntax, and inserts its keys. An error
@@ -57,86 +82,114 @@ impl Fields {
             }
             error
         })?;
+        bytes.end_entry();
         Ok(fields)
     }
 
-    /// Stores the value of a known key; ignores other keys.
+    /// Stores the value of a key.
     pub fn insert(&mut self, key: &str, value: Value) -> Result<(), LineError> {
-        let Some(field) = KEYS.iter().position(|name| *name == key) else { return Ok(()) };
+        let plain = plain_name(key);
+        let Some(field) = KEYS.iter().position(|name| *name == plain) else {
+            self.others.push((key.to_owned(), value));
+            return Ok(());
+        };
         if self.values[field].replace(value).is_some() {
-            return Err(self.error(format!("the entry has two keys `{key}`; keep one")));
+            return Err(self.error(format!("the entry has two keys `{plain}`; keep one")));
         }
         Ok(())
     }
 
-    /// The entry; `None` if the process is not a number.
-    pub fn parse(&self) -> Result<Option<ParsedEntry>, LineError> {
-        let process = match &self.values[PROCESS] {
-            Some(Value::Int(number)) => u64::try_from(*number).map_err(|_| {
-                self.error(format!("process {number} is negative; number processes from 0"))
-            })?,
-            Some(_) => return Ok(None),
-            None => return Err(self.missing(PROCESS, "the number of the process")),
-        };
+    /// The process: a number from 0, or any other value, which is its name.
+    pub fn process(&self) -> Result<Value, LineError> {
+        match self.number_or_value(PROCESS) {
+            None => Err(self.missing(PROCESS, "the number or the name of the process")),
+            Some(Value::Int(number @ ..0)) => {
+                Err(self.error(format!("process {number} is negative; number processes from 0")))
+            }
+            Some(process) => Ok(process),
+        }
+    }
 
+    pub fn phase(&self) -> Result<Phase, LineError> {
         let expected = "`invoke`, `ok`, `fail` or `info`";
-        let phase = match &self.values[TYPE] {
-            Some(Value::Text(name)) => match &**name {
-                "invoke" => Phase::Invoke,
-                "ok" => Phase::Ok,
-                "fail" => Phase::Fail,
-                "info" => Phase::Info,
-                _ => return Err(self.invalid(TYPE, expected)),
-            },
-            Some(_) => return Err(self.invalid(TYPE, expected)),
-            None => return Err(self.missing(TYPE, expected)),
-        };
+        match self.name(TYPE).as_deref() {
+            Some("invoke") => Ok(Phase::Invoke),
+            Some("ok") => Ok(Phase::Ok),
+            Some("fail") => Ok(Phase::Fail),
+            Some("info") => Ok(Phase::Info),
+            _ if self.values[TYPE].is_none() => Err(self.missing(TYPE, expected)),
+            _ => Err(self.invalid(TYPE, expected)),
+        }
+    }
 
-        let function = match &self.values[FUNCTION] {
-            Some(Value::Text(name)) => Arc::clone(name),
-            Some(_) => return Err(self.invalid(FUNCTION, "the name of a function")),
+    /// The function; empty if the entry names none.
+    pub fn function(&self, functions: &Functions) -> Result<Arc<str>, LineError> {
+        match &self.values[FUNCTION] {
+            Some(Value::Text(name)) => Ok(functions.respell(name)),
             // A model with one function needs no names.
-            None => Arc::from(""),
-        };
+            None | Some(Value::Nil) => Ok(Arc::from("")),
+            Some(_) => Err(self.invalid(FUNCTION, "the name of a function")),
+        }
+    }
 
-        let value = self.values[VALUE].clone().unwrap_or_default();
-        let index = self.index()?;
-        let time = self.time()?;
-        let marks = Marks {
-            is_final: self.has_text(FINAL, "true"),
-            seeks_to_beginning: self.has_text(SEEK_TO_BEGINNING, "true"),
-        };
-        Ok(Some(ParsedEntry {
+    /// The value; nil if there is none.
+    pub fn value(&self) -> &Value {
+        self.values[VALUE].as_ref().unwrap_or(&Value::Nil)
+    }
+
+    /// The entry of the client with this number.
+    pub fn parse(mut self, process: u64, functions: &Functions) -> Result<ParsedEntry, LineError> {
+        if self.values[PROCESS] == Some(Value::Nil) {
+            return Err(self.invalid(PROCESS, "the number or the name of the client"));
+        }
+
+        let phase = self.phase()?;
+        let function = self.function(functions)?;
+        let is_set = |field| self.name(field).is_some_and(|text| text == "true");
+        let marks =
+            Marks { is_final: is_set(FINAL), seeks_to_beginning: is_set(SEEK_TO_BEGINNING) };
+        Ok(ParsedEntry {
             line: self.line,
-            index,
+            index: self.index()?,
             process,
             phase,
+            time: self.time()?,
+            value: self.values[VALUE].take().map(|it| respell_micro_operations(&function, it)),
             function,
-            value,
-            time,
+            others: self.others,
             marks,
-        }))
+        })
     }
 
     /// The remark; `None` if the entry is of another process.
     pub fn remark(&self) -> Result<Option<Remark>, LineError> {
-        if !self.has_text(PROCESS, Remark::PROCESS) {
+        if self.name(PROCESS).is_none_or(|name| name != Remark::PROCESS) {
             return Ok(None);
         }
 
-        let Some(Value::Text(subject)) = self.values[FUNCTION].clone() else {
+        let Some(subject) = self.name(FUNCTION) else {
             return Err(self.missing(FUNCTION, "what the remark is about, such as `model`"));
         };
-        let value = self.values[VALUE].clone().unwrap_or_default();
-        Ok(Some(Remark { line: self.line, subject, value, time: self.time()?.unwrap_or(0) }))
+        let value = self.value().clone();
+        let time = self.time()?.unwrap_or(0);
+        Ok(Some(Remark { line: self.line, subject: subject.into(), value, time }))
     }
 
-    pub fn is_invocation(&self) -> bool {
-        self.has_text(TYPE, "invoke")
+    fn name(&self, field: usize) -> Option<Cow<'_, str>> {
+        match &self.values[field] {
+            Some(Value::Text(text)) => Some(plain_name(text)),
+            _ => None,
+        }
     }
 
-    fn has_text(&self, field: usize, text: &str) -> bool {
-        matches!(&self.values[field], Some(Value::Text(found)) if **found == *text)
+    /// The value of a field that may hold a number in quotes, as JavaScript writes a large one.
+    fn number_or_value(&self, field: usize) -> Option<Value> {
+        let value = self.values[field].as_ref()?;
+        let quoted = match value {
+            Value::Text(text) => number_value(text).filter(|number| number.as_int().is_some()),
+            _ => None,
+        };
+        quoted.or_else(|| Some(value.clone()))
     }
 
     fn time(&self) -> Result<Option<u64>, LineError> {
@@ -148,12 +201,9 @@ impl Fields {
     }
 
     fn unsigned(&self, field: usize, expected: &str) -> Result<Option<u64>, LineError> {
-        match &self.values[field] {
-            None | Some(Value::Nil) => Ok(None),
-            Some(Value::Int(number)) => match u64::try_from(*number) {
-                Ok(number) => Ok(Some(number)),
-                Err(_) => Err(self.invalid(field, expected)),
-            },
+        match self.number_or_value(field) {
+            None | Some(Value::Nil | Value::Int(ABSENT)) => Ok(None),
+            Some(Value::Int(number @ 0..)) => Ok(Some(number as u64)),
             Some(_) => Err(self.invalid(field, expected)),
         }
     }
@@ -164,7 +214,11 @@ impl Fields {
     }
 
     fn missing(&self, field: usize, expected: &str) -> LineError {
-        self.error(format!("the entry has no `{}`; expected {expected}", KEYS[field]))
+        let others = self.others.iter().take(KEYS_SHOWN);
+        let others: Vec<String> = others.map(|(key, _)| format!("`{key}`")).collect();
+        let instead =
+            if others.is_empty() { String::new() } else { format!(", but {}", join_list(others)) };
+        self.error(format!("the entry has no `{}`{instead}; expected {expected}", KEYS[field]))
     }
 
     fn error(&self, message: String) -> LineError {

@@ -1,8 +1,7 @@
 //! JSON: a sequence of objects, usually one per line, or one array of objects.
 //!
 //! This module finds the objects, and `serde_json` parses each. Values stay raw text until their
-//! kind is known, so numbers are never converted to floating point: 2^64 + 1 and 1.50 keep their
-//! digits.
+//! kind is known, so numbers are never converted to floating point: 2^64 + 1 keeps its digits.
 
 use std::fmt;
 use std::io::{self, Read};
@@ -14,11 +13,9 @@ use serde_json::value::RawValue;
 
 use crate::recorded::bytes::Bytes;
 use crate::recorded::fields::Fields;
-use crate::recorded::{DEPTH_MAX, LineError, number_value, sorted_list};
-
-/// The maximal size of an entry, in bytes. A text that lacks its closing quote must not fill the
-/// memory.
-const ENTRY_MAX: usize = if cfg!(test) { 1 << 20 } else { 1 << 28 };
+use crate::recorded::limits::{DEPTH_MAX, too_deep};
+use crate::recorded::numbers::number_value;
+use crate::recorded::{LineError, sorted_list};
 
 /// The position of the parser in the file.
 #[derive(Debug, Default)]
@@ -66,6 +63,8 @@ impl JsonParser {
         match byte {
             None => Ok(None),
             Some(b'{') => Fields::read(bytes, read_entry).map(Some),
+            // Scripts that print an array entry by entry often write a comma after each.
+            Some(b']') if matches!(self, Self::Array { .. }) => self.close(bytes),
             Some(_) => Err(bytes.expected("an object: `{`")),
         }
     }
@@ -93,7 +92,7 @@ fn skip_whitespace(bytes: &mut Bytes<impl Read>) -> Result<Option<u8>, LineError
 
 /// Reads an entry; the next byte is its `{`.
 fn read_entry(bytes: &mut Bytes<impl Read>, fields: &mut Fields) -> Result<(), LineError> {
-    let mut input = EntryInput { line: bytes.line(), column: bytes.column(), size: 0, bytes };
+    let mut input = EntryInput { line: bytes.line(), column: bytes.column(), bytes };
     let raw = Box::<RawValue>::deserialize(&mut serde_json::Deserializer::from_reader(&mut input));
     let raw = raw.map_err(|error| input.error(&error))?;
 
@@ -113,8 +112,6 @@ struct EntryInput<'a, R> {
     line: u64,
     /// The column of that byte.
     column: u64,
-    /// The number of bytes so far.
-    size: usize,
 }
 
 impl<R: Read> Read for EntryInput<'_, R> {
@@ -123,14 +120,6 @@ impl<R: Read> Read for EntryInput<'_, R> {
 
         self.line = self.bytes.line();
         self.column = self.bytes.column();
-        self.size += 1;
-        if self.size > ENTRY_MAX {
-            let limit = ENTRY_MAX >> 20;
-            return Err(io::Error::other(format!(
-                "an entry is longer than {limit} MiB; shorten it"
-            )));
-        }
-
         let byte = self.bytes.next().map_err(|error| io::Error::other(error.message))?;
         let Some(byte) = byte else { return Ok(0) };
         *first = byte;
@@ -144,7 +133,10 @@ impl<R> EntryInput<'_, R> {
         let &Self { line, column, .. } = self;
         let problem = message_without_position(error);
         let fix = match problem.as_str() {
-            "expected value" | "expected ident" | "key must be a string" => {
+            "expected value" => {
+                "put texts in double quotes, null for NaN, and no comma after the last element"
+            }
+            "expected ident" | "key must be a string" => {
                 "put texts and keys in double quotes, and no comma after the last element"
             }
             "invalid number" => "write it as 10 or 0.5",
@@ -182,10 +174,7 @@ fn message_without_position(error: &serde_json::Error) -> String {
 fn parse_value(raw: &RawValue, depth: usize, line: u64) -> Result<Value, LineError> {
     let text = raw.get();
     match text.as_bytes()[0] {
-        b'[' | b'{' if depth == DEPTH_MAX => Err(LineError::new(
-            line,
-            format!("lists are nested more than {DEPTH_MAX} deep; flatten them"),
-        )),
+        b'[' | b'{' if depth == DEPTH_MAX => Err(LineError::new(line, too_deep())),
         b'[' => {
             let items: Vec<&RawValue> = decode(text, line)?;
             let items = items.into_iter().map(|item| parse_value(item, depth + 1, line));
@@ -201,7 +190,7 @@ fn parse_value(raw: &RawValue, depth: usize, line: u64) -> Result<Value, LineErr
         b'"' => parse_string(text, line),
         b'n' => Ok(Value::Nil),
         b't' | b'f' => Ok(Value::from(text)),
-        _ => Ok(number_value(text)),
+        _ => Ok(number_value(text).unwrap_or_else(|| text.into())),
     }
 }
 

@@ -4,8 +4,12 @@ use proptest::prelude::*;
 
 use super::*;
 
+fn reader<'a>(file: &str, input: impl Read + 'a) -> HistoryReader<'a> {
+    HistoryReader::new(file, input, &elara_workloads::known(&[]))
+}
+
 fn read(text: &str) -> Result<Vec<HistoryEntry>, RecordedError> {
-    HistoryReader::new("h", text.as_bytes()).collect()
+    reader("h", text.as_bytes()).collect()
 }
 
 fn entries(text: &str) -> Vec<HistoryEntry> {
@@ -33,7 +37,7 @@ fn all_file_formats_give_the_same_entries() {
         #jepsen.history.Op{:index 4, :process 1, :type :invoke, :f :cas, :value [7 [1 \"x\"]], \
         :time 9}\n\
         #_ {:process nobody} {:index 5 :process 1 :type :ok :f :cas :time 10 :error #error {:at \
-        #inst \"2026\"}}";
+        #inst \"2026\"} :value nil}";
     let array = format!("[{}]", lines.trim().replace('\n', ",\n"));
 
     let expected = entries(lines);
@@ -67,7 +71,10 @@ fn all_edn_forms_are_values() {
         ("3N", "3"),
         ("123456789012345678901N", "\"123456789012345678901\""),
         ("1/2", "\"1/2\""),
-        ("1.50", "\"1.50\""),
+        ("1.50", "\"1.5\""),
+        ("2.0M", "2"),
+        ("[#'user/f 1]", "[\"#'user/f\", 1]"),
+        (r#"#"\d+\"""#, r#""\\d+\\\"""#),
         ("true", "\"true\""),
         (":a/b", "\"a/b\""),
         ("sym$1", "\"sym$1\""),
@@ -97,7 +104,13 @@ fn json_values_keep_their_precision() {
         ("9223372036854775808", "\"9223372036854775808\""),
         ("[18446744073709551617]", "[\"18446744073709551617\"]"),
         ("{\"a\":2,\"a\":1}", "[[\"a\", 1], [\"a\", 2]]"),
-        ("1.25e+3", "\"1.25e+3\""),
+        ("1.25e+3", "1250"),
+        ("9007199254740993.0", "9007199254740993"),
+        ("-0.0", "0"),
+        ("-0.0250", "\"-0.025\""),
+        ("1E20", "\"100000000000000000000\""),
+        ("10e2000000000", "\"1e2000000001\""),
+        ("1e99999999999", "\"1e99999999999\""),
         ("false", "\"false\""),
         (r#""\ud83d\ude00\t\/""#, "\"😀\\t/\""),
         ("{\"b\":1,\"a\":{}}", "[[\"a\", []], [\"b\", 1]]"),
@@ -116,7 +129,7 @@ fn json_values_keep_their_precision() {
 fn an_error_in_json_names_its_position_in_the_file_and_a_fix() {
     let after_an_entry = |text: &str| format!("{{\"process\":\"nemesis\"}}\n  {text}");
     for (text, expected) in [
-        ("{\"f\":read}", "h:2: not JSON at column 8: expected value; put texts and keys in double"),
+        ("{\"f\":read}", "h:2: not JSON at column 8: expected value; put texts in double quotes"),
         ("{\"f\":1,\n\"value\":01}", "h:3: not JSON at column 10: invalid number; write it as"),
         ("{\"f\":\"\\x\"}", "h:2: not JSON at column 10: invalid escape; write a backslash as"),
         ("{\"f\":\"a\n", "found while parsing a string; end the text with a quote on its line"),
@@ -126,23 +139,32 @@ fn an_error_in_json_names_its_position_in_the_file_and_a_fix() {
         assert_refused(&after_an_entry(text), expected);
     }
 
-    let error = HistoryReader::new("h", &b"{\"f\":\"\xff\"}"[..]).find_map(Result::err);
+    let error = reader("h", &b"{\"f\":\"\xff\"}"[..]).find_map(Result::err);
     assert!(error.is_some_and(|error| {
         error.message.starts_with("the entry that ends here is not in UTF-8")
     }));
 }
 
 #[test]
-fn an_unterminated_string_does_not_fill_the_memory() {
-    let endless = std::io::Read::chain(&b"{\"value\":\""[..], std::io::repeat(b'a'));
-    let error = HistoryReader::new("h", endless).find_map(Result::err).expect("it is refused");
-    assert!(error.to_string().contains("an entry is longer than 1 MiB"), "{error}");
+fn an_endless_entry_does_not_fill_the_memory() {
+    for (start, byte) in [("{\"value\":\"", b'a'), ("{:value \"", b'a'), ("{:value [", b' ')] {
+        let endless = start.as_bytes().chain(std::io::repeat(byte));
+        let error = reader("h", endless).find_map(Result::err).expect("it is refused");
+        assert!(error.to_string().contains("an entry is longer than 1 MiB"), "{error}");
+    }
+}
+
+#[test]
+fn the_number_of_entries_is_limited() {
+    let entry = "{:process :nemesis}\n";
+    assert!(entries(&entry.repeat(1_000)).is_empty());
+    assert_refused(&entry.repeat(1_001), "h:1001: the history has more than 1,000 entries");
 }
 
 #[test]
 fn entries_of_the_nemesis_are_ignored_and_counted() {
     let text = "{:process :nemesis, :type :info, :f :start}\n{:process 0, :type :invoke, :f :read}";
-    let mut reader = HistoryReader::new("h", text.as_bytes());
+    let mut reader = reader("h", text.as_bytes());
 
     let entry = reader.next().expect("there is an entry").expect("the entry is valid");
     assert_eq!((entry.line, entry.index), (2, 1), "the ignored entry has an index too");
@@ -176,13 +198,13 @@ fn the_syntax_is_detected_from_the_first_bytes_or_the_name() {
     let map = "{,:process 0 :type :invoke :f :read}";
     assert_eq!(entries(map).len(), 1);
 
-    let empty = |name: &str| HistoryReader::new(name, "{}".as_bytes()).next();
+    let empty = |name: &str| reader(name, "{}".as_bytes()).next();
     for name in ["a.edn", "a.json"] {
         let error = empty(name).expect("there is an entry").expect_err("it has no fields");
         assert!(error.message.contains("no `process`"), "{error}");
     }
 
-    assert!(HistoryReader::new("a.EDN", "  ; nothing".as_bytes()).next().is_none());
+    assert!(reader("a.EDN", "  ; nothing".as_bytes()).next().is_none());
 }
 
 #[test]
@@ -208,7 +230,7 @@ fn entries_out_of_order_are_refused() {
 
 #[test]
 fn the_first_error_ends_the_iteration() {
-    let mut reader = HistoryReader::new("h", "{\"process\":0}\n{\"process\":0}".as_bytes());
+    let mut reader = reader("h", "{\"process\":0}\n{\"process\":0}".as_bytes());
     assert!(reader.next().is_some_and(|entry| entry.is_err()));
     assert!(reader.next().is_none());
 }
@@ -241,11 +263,52 @@ fn piece() -> impl Strategy<Value = String> {
 }
 
 proptest! {
+    /// `digits` times 10 to the power of `exponent`, with the point anywhere and with zeros added.
+    #[test]
+    fn numbers_are_equal_exactly_if_their_values_are(
+        digits in 1_u128..1 << 100,
+        exponent in -60_i32..60,
+        zeros in 0_usize..50,
+        point in any::<prop::sample::Index>(),
+    ) {
+        let padded = format!("{digits}{}", "0".repeat(zeros));
+        let (whole, fraction) = padded.split_at(1 + point.index(padded.len()));
+        let shifted = exponent + fraction.len() as i32 - zeros as i32;
+
+        let plain = value(&format!("{digits}e{exponent}"));
+        prop_assert_eq!(&value(&format!("{whole}.{fraction}0E{shifted}")), &plain);
+        prop_assert_ne!(&value(&format!("{}e{exponent}", digits + 1)), &plain);
+        prop_assert_ne!(&value(&format!("{digits}e{}", exponent + 1)), &plain);
+        prop_assert_ne!(&value(&format!("-{digits}e{exponent}")), &plain);
+    }
+
+    /// As in Jepsen: each of three threads reads the clock, and later writes its entry.
+    #[test]
+    fn a_log_whose_threads_are_delayed_is_accepted(
+        turns in prop::collection::vec(0_usize..3, 0..99),
+    ) {
+        let mut steps = [0; 3];
+        let mut times = [0; 3];
+        // These two operations overlap, as some do in any test with several threads.
+        let start = "{:process 8 :type :invoke} {:process 9 :type :invoke} {:process 8 :type :ok}";
+        let mut lines = vec![start.to_owned()];
+        for (now, thread) in turns.into_iter().enumerate() {
+            if steps[thread] % 2 == 0 {
+                times[thread] = now;
+            } else {
+                let phase = if steps[thread] % 4 == 1 { "invoke" } else { "ok" };
+                lines.push(format!("{{:process {thread} :type :{phase} :time {}}}", times[thread]));
+            }
+            steps[thread] += 1;
+        }
+        prop_assert_eq!(read(&lines.concat()).err(), None);
+    }
+
     #[test]
     fn arbitrary_bytes_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         for start in [&b""[..], b"[", b"{:", b"{\"", b"#a"] {
             let bytes = [start, &bytes].concat();
-            let _ = HistoryReader::new("h", bytes.as_slice()).count();
+            let _ = reader("h", bytes.as_slice()).count();
         }
     }
 
@@ -253,7 +316,7 @@ proptest! {
     fn malformed_histories_do_not_panic(pieces in prop::collection::vec(piece(), 0..60)) {
         let text = pieces.concat();
         for start in ["", "{:", "{\""] {
-            let _ = HistoryReader::new("h", format!("{start}{text}").as_bytes()).count();
+            let _ = reader("h", format!("{start}{text}").as_bytes()).count();
         }
     }
 

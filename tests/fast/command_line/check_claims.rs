@@ -104,14 +104,13 @@ fn an_ok_verdict_lists_what_was_not_checked() {
     assert_eq!(json_report(&[], &right)["not-checked"], json!([]));
 
     let weak = sequential(&[(1, "read-session", "5", "99"), (1, "reconfigure", "[1]", "nil")]);
-    let named =
-        "{:process c7 :type :invoke :f :read}\n{:process c7 :type :ok :f :read :value 99}\n";
+    let named = "{:process c7 :type :invoke :f :kill}\n{:process c7 :type :ok :f :kill}\n";
     assert_eq!(
         json_report(&[], &format!("{right}{weak}{named}"))["not-checked"],
         json!([
             "1 operation of `read-session`",
             "1 operation of `reconfigure`",
-            "1 operation whose process is not a number"
+            "1 operation of process c7, which is not a client, beginning with `kill` on line 9"
         ])
     );
 

@@ -4,6 +4,7 @@
 mod browser;
 mod check_claims;
 mod check_cli;
+mod check_forms;
 mod check_workloads;
 mod cli;
 mod compare;
@@ -14,6 +15,7 @@ mod first_disks;
 mod killed_shrink;
 #[cfg(target_os = "linux")]
 mod maintenance;
+mod saved_files;
 mod sweep_cli;
 #[cfg(target_os = "linux")]
 mod trust;
