@@ -311,6 +311,7 @@ mod tests {
             index: from as u64,
             ended: Some(to as u64),
             process: number as u64 % 3,
+            who: format!("p{}", number % 3),
             from,
             to: Some(to),
             label: format!("write {number}"),

@@ -59,7 +59,7 @@ import { firstWhere } from "./dom.js";
  * @typedef {{ history: string, model: string, consistency: string, verdict: string, summary:
  *   string, operations: number, anomalies: Anomaly[], "unknown-because": string[], "not-checked":
  *   string[] }} Check
- * @typedef {{ index: number, ended: number | null, process: number, from: number, to: number |
+ * @typedef {{ index: number, ended: number | null, who: string, from: number, to: number |
  *   null, label: string, outcome: string }} Recorded
  * @typedef {{ check: Check, operations: Recorded[], omitted: number }} CheckPage
  * @typedef {{ seed: number | string, checker: string, cause: string, file: string | null, replay:

@@ -189,15 +189,15 @@ export function runBars({ scene, places }, select) {
  */
 export function recordedBars({ check, operations }) {
   const proving = new Set(check.anomalies.flatMap((anomaly) => anomaly.operations));
-  return operations.map(({ index, ended, process, from, to, label, outcome }) => ({
-    who: `p${process}`,
+  return operations.map(({ index, ended, who, from, to, label, outcome }) => ({
+    who,
     from,
     to: to ?? Infinity,
     label,
     outcome: outcome === "invoke" ? "info" : outcome,
     proof: proving.has(index) || (ended !== null && proving.has(ended)) ? "bad" : "",
     about: () =>
-      `p${process} ${label}\ninvoked at index ${index}, ` +
+      `${who} ${label}\ninvoked at index ${index}, ` +
       `${ended === null ? "never ended" : `${outcome} at index ${ended}`}`,
   }));
 }
