@@ -44,6 +44,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          # The job `release` builds the examples of an old commit. 0 means the whole history.
+          fetch-depth: ${{ matrix.job == 'release' && '0' || '1' }}
       - name: Let root use the checkout, which belongs to the runner's user
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       # Debian 12 has Node.js 18. Some tests look only in /usr/bin, so setup-node would not do.

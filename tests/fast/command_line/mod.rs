@@ -16,6 +16,7 @@ mod killed_shrink;
 #[cfg(target_os = "linux")]
 mod maintenance;
 mod saved_files;
+mod stored_files;
 mod sweep_cli;
 #[cfg(target_os = "linux")]
 mod trust;
