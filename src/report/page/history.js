@@ -72,6 +72,8 @@ export function historyView(all, words, at) {
   let shown = [];
   /** @type {Map<string, number>} */
   let lanes = new Map();
+  const longestName = all.reduce((longest, { who }) => Math.max(longest, who.length), 0);
+  const namesWidth = Math.min(Math.max(NAMES, 8 * longestName + 6), 4 * NAMES);
 
   function update() {
     const wanted = input.value.split(/\s+/).filter((word) => word !== "");
@@ -99,7 +101,7 @@ export function historyView(all, words, at) {
       one.localeCompare(other, "en", { numeric: true }),
     );
     lanes = new Map(names.map((name, lane) => [name, lane]));
-    space.style.width = `${(entries.length + 1) * STEP + NAMES}px`;
+    space.style.width = `${(entries.length + 1) * STEP + namesWidth}px`;
     space.style.height = sheet.style.height = `${names.length * LANE + 4}px`;
     count.textContent = counted(shown.length, "operation");
     const first =
@@ -121,7 +123,7 @@ export function historyView(all, words, at) {
       (bar) => bar.start * STEP < left + width && (bar.end + 1) * STEP > left,
     );
     const names = [...lanes].map(([name, lane]) =>
-      make("b", { style: `top:${lane * LANE}px` }, name),
+      make("b", { style: `top:${lane * LANE}px;width:${namesWidth - 2}px`, title: name }, name),
     );
     sheet.style.width = `${width}px`;
     sheet.replaceChildren(
@@ -130,7 +132,7 @@ export function historyView(all, words, at) {
         const from = Math.max(-6, bar.start * STEP - left + 2);
         const to = Math.min(width + 6, bar.end * STEP + STEP - 4 - left);
         const style =
-          `left:${from + NAMES}px;width:${Math.max(8, to - from)}px;` +
+          `left:${from + namesWidth}px;width:${Math.max(8, to - from)}px;` +
           `top:${(lanes.get(bar.who) ?? 0) * LANE + 3}px`;
         return make(
           "button",
