@@ -72,7 +72,7 @@ fn threads_and_merged_shards_give_the_same_document() {
 
     let older = place.read("one.json").replace(env!("CARGO_PKG_VERSION"), "0.0.1");
     place.write("older.json", &older);
-    place.refused("merge older.json", "was written by elara 0.0.1");
+    assert_eq!(place.elara("merge older.json").stdout, place.elara("merge one.json").stdout);
 }
 
 #[test]
