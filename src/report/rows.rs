@@ -4,7 +4,7 @@ use elara_base::primitives::sorted::SortedSet;
 use elara_checkers::metrics::named::MetricUnit;
 use elara_explore::summary::SweepReport;
 use elara_run::report::RunReport;
-use serde_json::{Value, json};
+use serde_json::{Number, Value, json};
 
 use crate::sweep::distributions::all_metrics;
 
@@ -94,8 +94,15 @@ fn cell(value: &Value) -> String {
     }
 }
 
+/// Puts an apostrophe before a text that a spreadsheet would evaluate as a formula, such as the name
+/// `=1+1` or the setting `-5s`. A negative number stays a number.
+fn without_formula(cell: String) -> String {
+    let is_formula = cell.trim_start().starts_with(['=', '+', '-', '@']);
+    if is_formula && cell.parse::<Number>().is_err() { format!("'{cell}") } else { cell }
+}
+
 fn csv_line(cells: impl Iterator<Item = String>) -> String {
-    let quoted = cells.map(|cell| {
+    let quoted = cells.map(without_formula).map(|cell| {
         if cell.contains([',', '"', '\n', '\r']) {
             format!("\"{}\"", cell.replace('"', "\"\""))
         } else {
@@ -103,4 +110,27 @@ fn csv_line(cells: impl Iterator<Item = String>) -> String {
         }
     });
     quoted.collect::<Vec<_>>().join(",") + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_is_no_formula_and_a_number_stays_a_number() {
+        for (cell, written) in [
+            ("=1+1", "'=1+1"),
+            ("+a", "'+a"),
+            ("-5s", "'-5s"),
+            ("-inf", "'-inf"),
+            ("@SUM(A1)", "'@SUM(A1)"),
+            ("\t=1", "'\t=1"),
+            ("=IF(A1,\"a\")", "\"'=IF(A1,\"\"a\"\")\""),
+            ("-5", "-5"),
+            ("-0.5", "-0.5"),
+            ("a=b", "a=b"),
+        ] {
+            assert_eq!(csv_line([cell.to_owned()].into_iter()), format!("{written}\n"));
+        }
+    }
 }
