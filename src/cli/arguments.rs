@@ -25,6 +25,7 @@ use crate::completions::CompletionsArguments;
 use crate::new::NewArguments;
 use crate::playground::PlaygroundArguments;
 use crate::registry::EntryKind;
+use crate::shard::ShardChoice;
 use crate::shrink::ShrinkArguments;
 use crate::tap::ALL_NODES;
 
@@ -168,6 +169,15 @@ impl Command {
             Self::Compare(args) => &mut args.changes.without,
             Self::Ablate(args) => &mut args.names,
             _ => &mut [],
+        }
+    }
+
+    /// The value of `--shard`.
+    pub const fn shard(&self) -> Option<ShardChoice> {
+        match self {
+            Self::Sweep(args) => args.shard,
+            Self::CrashTest(args) => args.shard,
+            _ => None,
         }
     }
 

@@ -84,9 +84,6 @@ struct Variant {
 
 /// Makes both runs, and shows where they diverge.
 pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    if let Some(page) = &arguments.report {
-        files::check_writable(page)?;
-    }
     if arguments.seeds.len() > 2 {
         return Err(Failure::Other("two runs have at most two seeds".into()));
     }

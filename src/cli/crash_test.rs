@@ -36,10 +36,6 @@ const EXPORT_NAMES_MAX: u32 = 100;
 
 /// Tests what the arguments name, and reports the result.
 pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    for path in [&arguments.output.out, &arguments.output.report].into_iter().flatten() {
-        files::check_writable(path)?;
-    }
-
     let start = WallClock::now();
     let bar = CrashBar::new();
     let stop = || {
@@ -116,7 +112,7 @@ fn test_scenario(
         crash_test_scenario(system, &scenario, *until, &options)
             .map_err(|error| Failure::Other(format!("cannot test {name}: {error}")))?;
 
-    let mut subject = quoted(name);
+    let mut subject = files::argument(name);
     if let Some(seed) = arguments.seed {
         subject += &format!(" --seed {seed}");
     }
@@ -126,16 +122,19 @@ fn test_scenario(
     subject += &disk_options(arguments, arguments.file_system);
 
     let mut next = None;
-    for (group, (file, mut record)) in report.groups.iter_mut().zip(records) {
+    for (group, (mut file, mut record)) in report.groups.iter_mut().zip(records) {
         if let Some(failure) = &mut record.annotations.failure {
             failure.command = program.command_for("crash-test", &subject, without, set);
         }
         // A write error is only a notice, so that the result of a long test is not lost.
-        if let Err(problem) = program.write_scenario(Path::new(&file), &record) {
-            program.terminal.print_failure(&problem, program.name);
+        match program.save_record(Path::new(&file), &record, None) {
+            Ok(path) => file = path.display().to_string(),
+            Err(problem) => program.terminal.print_failure(&problem, program.name),
         }
         group.replay = program.replay_command(&file);
-        next.get_or_insert_with(|| program.command_for("shrink", &quoted(&file), &[], &[]));
+        next.get_or_insert_with(|| {
+            program.command_for("shrink", &files::argument(&file), &[], &[])
+        });
     }
     Ok((report, CrashAdvice { native: None, next }))
 }

@@ -1,13 +1,22 @@
 //! Reads files up to a maximal size, and writes files atomically.
 
+mod records;
+mod writing;
+
 use std::fmt::Display;
 use std::fs::{self, File};
-use std::io::{self, Read, Write, stdin};
-use std::path::{Path, PathBuf};
+use std::io::{self, Read, stdin};
+use std::path::Path;
 
+use elara_base::command_line::quoted;
 use elara_scenario::{SIZE_MAX, did_you_mean, too_large};
 
 use crate::Failure;
+pub use crate::files::records::Records;
+pub use crate::files::writing::{
+    Destination, StreamedContent, check_writable, open_in_place, stream_atomically,
+    write_atomically,
+};
 use crate::shipped::Shipped;
 
 /// The name for standard input.
@@ -98,60 +107,11 @@ fn not_found_message(name: &str, shipped: &Shipped<'_>) -> String {
     format!("there is no file and no shipped scenario `{name}`; {hint}")
 }
 
-/// Writes a file atomically: a reader sees either the old content or the new one, even if writing
-/// fails.
-pub fn write_atomically(path: &Path, content: &str) -> Result<(), Failure> {
-    stream_atomically(path, &|out| out.write_all(content.as_bytes()))
-}
-
-/// Writes a document that may be too large for the memory.
-pub type StreamedContent<'a> = &'a dyn Fn(&mut dyn Write) -> io::Result<()>;
-
-/// Like [`write_atomically`], for a document that is written in pieces.
-pub fn stream_atomically(path: &Path, content: StreamedContent<'_>) -> Result<(), Failure> {
-    let write = |path: &Path| {
-        let mut out = io::BufWriter::new(File::create(path)?);
-        content(&mut out).and_then(|()| out.flush())
-    };
-    let to_failure = |error| cannot_write(path, &error);
-
-    // If the path is a link, its target is replaced.
-    let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    // A device such as /dev/stdout cannot be replaced, and need not be.
-    if path.exists() && !path.is_file() {
-        return write(path).map_err(to_failure);
-    }
-
-    let temporary = temporary_path(path);
-    let written = write(&temporary).and_then(|()| fs::rename(&temporary, path));
-    written.map_err(|error| {
-        // The first error is the important one.
-        let _ = fs::remove_file(&temporary);
-        to_failure(error)
-    })
-}
-
-/// Checks that [`write_atomically`] will be able to write a file.
-pub fn check_writable(path: &Path) -> Result<(), Failure> {
-    if path.is_dir() {
-        return Err(Failure::Other(format!("cannot write {}: it is a directory", path.display())));
-    }
-    // A device is written directly.
-    if path.exists() && !path.is_file() {
-        return Ok(());
-    }
-
-    let temporary = temporary_path(path);
-    File::create(&temporary)
-        .and_then(|_| fs::remove_file(&temporary))
-        .map_err(|error| cannot_write(path, &error))
-}
-
 /// Checks that files can be written into a folder, which need not exist yet.
 pub fn check_folder(path: &Path) -> Result<(), Failure> {
     if path.is_dir() {
-        // Any name will do, because the check only creates and removes a temporary file.
-        return check_writable(&path.join("file"));
+        return writing::check_replaceable(&path.join("file"))
+            .map_err(|error| cannot_write(path, &error));
     }
     check_absent(path).and_then(|()| check_writable(path))
 }
@@ -172,8 +132,10 @@ pub fn create_folder(path: &Path) -> Result<(), Failure> {
     })
 }
 
-/// A path in the same directory, because a rename cannot cross file systems.
-fn temporary_path(path: &Path) -> PathBuf {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    path.with_file_name(format!(".{name}.{}.tmp", std::process::id()))
+/// A path as an argument of a printed command: quoted for a shell, and not like an option.
+pub fn argument(path: &str) -> String {
+    if path.starts_with('-') && path != STANDARD_INPUT {
+        return quoted(&format!("./{path}"));
+    }
+    quoted(path)
 }

@@ -29,6 +29,7 @@ mod merge;
 mod new;
 mod next;
 mod node;
+mod outputs;
 mod program;
 pub mod patterns;
 mod playground;
@@ -59,6 +60,7 @@ use elara_scenario::ScenarioError;
 // For the tests, which call these without the command line.
 use crate::arguments::{Arguments, Command};
 use crate::program::Program;
+use crate::shard::ShardChoice;
 use crate::shipped::Shipped;
 use crate::terminal::Terminal;
 use crate::trust::Trust;
@@ -107,6 +109,7 @@ pub fn main_with_scenarios(
                 server_files,
                 terminal: Terminal::new(color),
                 trust: Trust::new(trust),
+                records: files::Records::default(),
                 is_playground: matches!(command, Command::Playground(_)),
             };
             execute_and_report(command, &program)
@@ -197,6 +200,14 @@ fn print_help(mut command: clap::Command) -> Exit {
 fn execute(command: Command, program: &Program<'_>) -> Result<Exit, Failure> {
     // In somebody else's folder, `*` could expand to a file that is named like `--trust`.
     trust::reject_options_from_globs()?;
+    // Only the playground runs in WebAssembly, and it has neither files nor shards.
+    if !cfg!(target_family = "wasm") {
+        outputs::check(&command)?;
+        if let Some(notice) = command.shard().map_or(Ok(None), ShardChoice::notice)? {
+            program.terminal.notice(&notice);
+        }
+    }
+
     match command {
         Command::Playground(arguments) => playground::playground(&arguments, program),
         // This arm keeps the other commands out of the WebAssembly that the site's visitors load.

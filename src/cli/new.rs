@@ -6,7 +6,6 @@ mod server;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use elara_base::command_line::quoted;
 use elara_report::Exit;
 use elara_scenario::{Scenario, ScenarioFile};
 use serde_json::Value;
@@ -91,7 +90,7 @@ fn new_scenario(name: &Path, program: &Program<'_>) -> Result<Exit, Failure> {
     if let Some(pair) = content.annotations.ablations.first() {
         next.push(program.run_command(&file, &pair.off, &[]));
     }
-    next.push(format!("{} sweep {} --seeds 1000", program.name, quoted(&file)));
+    next.push(format!("{} sweep {} --seeds 1000", program.name, files::argument(&file)));
     let next = next.join("\n  ");
     Terminal::print(&format!(
         "Wrote {file}. Editors explain and check it with {SCHEMA_FILE}. Try:\n\n  {next}\n"

@@ -2,10 +2,10 @@
 //!
 //! The last two arguments of `command_for` are the command's `--without` and `--set` options.
 
-use elara_base::command_line::quoted;
 use elara_explore::failure::file_name;
 use elara_run::report::{RunReport, RunVerdict};
 
+use crate::files::argument;
 use crate::program::Program;
 
 /// Where the scenario of a run comes from.
@@ -27,10 +27,10 @@ pub fn command(
     run: &RunReport,
     program: &Program<'_>,
 ) -> Option<String> {
-    let shrink = |file: &str| program.command_for("shrink", &quoted(file), &[], &[]);
+    let shrink = |file: &str| program.command_for("shrink", &argument(file), &[], &[]);
     match (run.verdict, origin) {
         (RunVerdict::Ok, ScenarioSource::Scenario { name, without, set }) => {
-            Some(program.command_for("sweep", &quoted(name), without, set))
+            Some(program.command_for("sweep", &argument(name), without, set))
         }
         (RunVerdict::Ok, _) => None,
         (RunVerdict::Unknown, _) => Some(format!("{} --report run.html", run.replay)),
@@ -38,14 +38,14 @@ pub fn command(
             Some(format!("{} --report run.html", run.replay))
         }
         (RunVerdict::Violation, ScenarioSource::Scenario { name, without, set }) => {
-            let command = program.command_for("shrink", &quoted(name), without, set);
+            let command = program.command_for("shrink", &argument(name), without, set);
             Some(format!("{command} --seed {}", run.seed))
         }
         (RunVerdict::Violation, ScenarioSource::Record(name)) => Some(shrink(name)),
         (RunVerdict::Violation, ScenarioSource::Program) => {
             // `shrink` needs a scenario file, so `--drawn` first writes this run to one.
             let file = file_name(run);
-            Some(format!("{} --drawn {} -q; {}", run.replay, quoted(&file), shrink(&file)))
+            Some(format!("{} --drawn {} -q; {}", run.replay, argument(&file), shrink(&file)))
         }
     }
 }

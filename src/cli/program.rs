@@ -16,7 +16,6 @@ use elara_base::book::Pattern;
 use elara_base::command_line::quoted;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::Description;
-use elara_explore::records;
 use elara_explore::testing::COMMAND_VARIABLE;
 use elara_report::text::WIDTH;
 use elara_run::systems::System;
@@ -52,6 +51,7 @@ pub struct Program<'a> {
     pub server_files: &'a [(&'a str, &'a str)],
     pub terminal: Terminal,
     pub trust: Trust,
+    pub records: files::Records,
     /// Whether the scenarios and their overrides come from the playground, and so are untrusted.
     pub is_playground: bool,
 }
@@ -204,23 +204,36 @@ impl<'a> Program<'a> {
         )))
     }
 
-    /// Writes a scenario to a file. Those of its shell commands that this process may run are saved
-    /// as accepted, so that a replay in this working directory does not ask about them.
+    /// Writes a scenario to the file that the user has named. Those of its shell commands that this
+    /// process may run are saved as accepted, so that a replay in this working directory does not
+    /// ask about them.
     pub fn write_scenario(&self, path: &Path, file: &ScenarioFile) -> Result<(), Failure> {
         files::write_atomically(path, &file.to_json())?;
         self.trust.remember(&file.scenario, &self.terminal);
         Ok(())
     }
 
-    /// As [`write_scenario`](Self::write_scenario), for the text of a record whose name elara has
-    /// chosen. It gets another name if that one is taken, so this returns its path.
+    /// As [`write_scenario`](Self::write_scenario), for a name that elara has chosen. Returns the
+    /// path of the record, which differs from `wanted` if another file has that name. The record
+    /// takes the place of `draft`, an earlier version of it.
     pub fn save_record(
         &self,
-        path: &Path,
+        wanted: &Path,
+        record: &ScenarioFile,
+        draft: Option<&Path>,
+    ) -> Result<PathBuf, Failure> {
+        self.save_record_text(wanted, &record.scenario, &record.to_json(), draft)
+    }
+
+    /// As [`save_record`](Self::save_record), if `json` is its text already.
+    pub fn save_record_text(
+        &self,
+        wanted: &Path,
         scenario: &Scenario,
         json: &str,
+        draft: Option<&Path>,
     ) -> Result<PathBuf, Failure> {
-        let path = records::save(path, json).map_err(|error| files::cannot_write(path, &error))?;
+        let path = self.records.save(wanted, json, draft)?;
         self.trust.remember(scenario, &self.terminal);
         Ok(path)
     }
@@ -237,7 +250,7 @@ impl<'a> Program<'a> {
     /// The command line that runs a scenario, without its seed, such as
     /// `elara run my.json --without pre-vote --set network.loss=0.05`.
     pub fn run_command(&self, scenario: &str, without: &[String], set: &[String]) -> String {
-        self.command_for("run", &quoted(scenario), without, set)
+        self.command_for("run", &files::argument(scenario), without, set)
     }
 
     /// A command with the options `--without` and `--set`. `target` is already quoted for a shell.
@@ -260,7 +273,7 @@ impl<'a> Program<'a> {
 
     /// The command that replays a recorded failure.
     pub fn replay_command(&self, file: &str) -> String {
-        format!("{} replay {}", self.name, quoted(file))
+        format!("{} replay {}", self.name, files::argument(file))
     }
 }
 

@@ -359,6 +359,7 @@ mod tests {
             server_files: &[],
             terminal,
             trust,
+            records: crate::files::Records::default(),
             is_playground: false,
         };
 

@@ -11,6 +11,9 @@ use elara_explore::summary::SweepReport;
 use crate::seed_file::format::Remembered;
 use crate::{Failure, files};
 
+/// The maximal size of a file: about a million seeds.
+const SIZE_MAX: u64 = 64 << 20;
+
 /// The file with the failing seeds of one scenario.
 #[derive(Debug)]
 pub struct SeedFile {
@@ -22,6 +25,10 @@ impl SeedFile {
     pub fn beside(scenario: &str) -> Option<Self> {
         let path = Path::new(scenario);
         path.is_file().then(|| Self { path: path.with_extension("seeds.jsonl") })
+    }
+
+    pub fn into_path(self) -> PathBuf {
+        self.path
     }
 
     /// The seeds that have failed before, which a sweep runs first.
@@ -37,7 +44,10 @@ impl SeedFile {
         if all == saved {
             return Ok(());
         }
-        files::write_atomically(&self.path, &format::render(&all))
+
+        let text = format::render(&all);
+        self.check_size(text.len() as u64)?;
+        files::write_atomically(&self.path, &text)
     }
 
     /// A notice if a saved seed failed with other installed programs or libraries than `current`
@@ -51,10 +61,23 @@ impl SeedFile {
         ))
     }
 
+    fn check_size(&self, bytes: u64) -> Result<(), Failure> {
+        if bytes <= SIZE_MAX {
+            return Ok(());
+        }
+        Err(Failure::Other(format!(
+            "{} is limited to {} MiB; remove seeds from it, or add --no-remember",
+            self.path.display(),
+            SIZE_MAX >> 20
+        )))
+    }
+
     fn read(&self) -> Result<Vec<Remembered>, Failure> {
-        if !self.path.exists() {
+        if !self.path.is_file() {
             return Ok(Vec::new());
         }
+        self.check_size(self.path.metadata().map_or(0, |file| file.len()))?;
+
         let file = self.path.display();
         format::parse(&files::read_text(&self.path)?).map_err(|(line, problem)| {
             let example = r#"{"seed": 7, "checker": "durability", "elara": "0.1.0"}"#;

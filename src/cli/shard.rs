@@ -37,16 +37,37 @@ impl ShardChoice {
     pub fn shard(self) -> Result<Shard, Failure> {
         match self {
             Self::Fixed(shard) => Ok(shard),
-            Self::Auto(total) => {
-                let variable = |name: &str| {
-                    let value = std::env::var_os(name)?;
-                    Some(value.to_string_lossy().into_owned())
-                };
-                detect_shard(total, &variable).map_err(Failure::Other)
-            }
+            Self::Auto(total) => detect_shard(total, &read_variable).map_err(Failure::Other),
         }
     }
+
+    /// A notice that names the shard, if the environment has chosen it.
+    pub fn notice(self) -> Result<Option<String>, Failure> {
+        let Self::Auto(_) = self else { return Ok(None) };
+        Ok(Some(describe(self.shard()?, &read_variable)))
+    }
 }
+
+fn read_variable(name: &str) -> Option<String> {
+    Some(std::env::var_os(name)?.to_string_lossy().into_owned())
+}
+
+/// Names a shard that [`detect_shard`] has found.
+fn describe(shard: Shard, variable: &dyn Fn(&str) -> Option<String>) -> String {
+    let extent = if shard.of == 1 { ", which is all the work" } else { "" };
+    let notice = format!("--shard auto: this is shard {shard}{extent}");
+    // Slurm makes a new array of the tasks that are submitted again, and tells nothing of the old
+    // one. So no variable shows whether this has happened.
+    match variable(SLURM_INDEX) {
+        Some(task) => format!(
+            "{notice}; if task {task} of a larger array was submitted again, write --shard I/N \
+             to repeat its shard"
+        ),
+        None => notice,
+    }
+}
+
+const SLURM_INDEX: &str = "SLURM_ARRAY_TASK_ID";
 
 /// The environment variables with which a scheduler numbers the tasks of an array.
 struct Scheduler {
@@ -68,7 +89,7 @@ enum FirstIndex {
 /// In this order: Slurm, GitLab CI, Kubernetes, AWS Batch.
 const SCHEDULERS: &[Scheduler] = &[
     Scheduler {
-        index: "SLURM_ARRAY_TASK_ID",
+        index: SLURM_INDEX,
         first: FirstIndex::Variable("SLURM_ARRAY_TASK_MIN"),
         step: Some("SLURM_ARRAY_TASK_STEP"),
         count: Some("SLURM_ARRAY_TASK_COUNT"),
@@ -134,7 +155,8 @@ fn detect_shard(
     let total = match (total, count) {
         (Some(total), Some(count)) if total != count => {
             return Err(format!(
-                "--shard auto/{total}, but {name} is one of {count}; write --shard auto"
+                "--shard auto/{total}, but {name} is one of {count}; if only some tasks were \
+                 submitted again, write --shard I/N for each, or else correct the number"
             ));
         }
         (total, count) => total.or(count).ok_or_else(|| {

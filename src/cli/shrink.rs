@@ -27,11 +27,12 @@ use elara_scenario::{Scenario, ScenarioFile};
 use crate::arguments::sweep::{parse_jobs, parse_time};
 use crate::arguments::{LIMITS, OUTPUT, ScenarioChanges, TextOrJson, parse_seed};
 use crate::browser::BrowserArguments;
+use crate::files::Destination;
 use crate::program::Program;
 use crate::progress::ShrinkBar;
 use crate::run::write_page;
 use crate::terminal::Terminal;
-use crate::{Failure, files, interrupt};
+use crate::{Failure, interrupt};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -40,6 +41,10 @@ Examples:
   elara shrink west-coast-partition --without majority-quorum --checker durability
   elara shrink my.json --seed 7 --for 10m --runs 100000
 ";
+
+/// The description of a result that is saved before shrinking has ended.
+pub const CHECKPOINT_ABOUT: &str =
+    "The best result so far of `elara shrink`, which has not finished. Shrink this file to go on.";
 
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES)]
@@ -99,13 +104,11 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
     let scenario = &mut failing.scenario;
     scenario.seed = arguments.seed.unwrap_or(scenario.seed);
     scenario.without = scenario.patterns_off_with(&arguments.changes.without);
-    for file in [&arguments.out, &arguments.report].into_iter().flatten() {
-        files::check_writable(file)?;
-    }
 
-    let (shrunk, elapsed) = timed_shrink(arguments, system, &failing, program)?;
-    let file = arguments.out.clone().unwrap_or_else(|| PathBuf::from(&shrunk.file_name));
-    program.write_scenario(&file, &shrunk.record)?;
+    let checkpoint = Mutex::new(Checkpoint::default());
+    let (shrunk, elapsed) = timed_shrink(arguments, system, &failing, &checkpoint, program)?;
+    let mut checkpoint = checkpoint.into_inner().expect("nothing panics with the lock");
+    let file = checkpoint.write(arguments, &shrunk.file_name, &shrunk.record, program)?;
 
     let path_text = file.display().to_string();
     let replay = program.replay_command(&path_text);
@@ -140,6 +143,7 @@ fn timed_shrink(
     arguments: &ShrinkArguments,
     system: &dyn System,
     failing: &ScenarioFile,
+    checkpoint: &Mutex<Checkpoint>,
     program: &Program<'_>,
 ) -> Result<(Shrunk, Duration), Failure> {
     let name = &arguments.file;
@@ -147,7 +151,6 @@ fn timed_shrink(
     let start = WallClock::now();
     let bar = ShrinkBar::new(&failing.scenario.name);
     let is_out_of_time = || arguments.time.is_some_and(|time| start.elapsed() >= time);
-    let saved = Mutex::new(Checkpoint::default());
 
     let options = ShrinkOptions {
         checker: arguments.checker.clone(),
@@ -157,8 +160,8 @@ fn timed_shrink(
         stop: &|| interrupt::is_interrupted() || is_out_of_time(),
         watch: &|step| {
             bar.show(step);
-            let file = arguments.out.as_deref().unwrap_or(Path::new(step.file_name));
-            saved.lock().expect("nothing panics with the lock").update(file, step.best, program);
+            let mut checkpoint = checkpoint.lock().expect("nothing panics with the lock");
+            checkpoint.update(arguments, step.file_name, step.best, program);
         },
     };
 
@@ -179,6 +182,8 @@ fn timed_shrink(
 #[derive(Default)]
 struct Checkpoint {
     scenario: Option<Scenario>,
+    /// The file that it was saved to.
+    path: Option<PathBuf>,
     /// No write begins before this time.
     next_write: Option<WallClock>,
 }
@@ -190,24 +195,45 @@ impl Checkpoint {
 
     /// Saves the smallest failing scenario so far, if it has changed. Writes are spaced out, so
     /// that they take only a small share of the time.
-    fn update(&mut self, file: &Path, best: &Scenario, program: &Program<'_>) {
+    fn update(
+        &mut self,
+        arguments: &ShrinkArguments,
+        default_name: &str,
+        best: &Scenario,
+        program: &Program<'_>,
+    ) {
         let start = WallClock::now();
         let is_due = self.next_write.is_none_or(|next| next <= start);
-        // A device such as /dev/stdout would show each version.
-        let is_device = file.exists() && !file.is_file();
-        if !is_due || is_device || self.scenario.as_ref() == Some(best) {
+        // A stream such as /dev/stdout would show each version.
+        let is_stream = |out: &Path| Destination::file(out).is_none();
+        if !is_due
+            || self.scenario.as_ref() == Some(best)
+            || arguments.out.as_deref().is_some_and(is_stream)
+        {
             return;
         }
 
-        let about =
-            "The best result so far of `elara shrink`, which has not finished. Shrink this \
-            file to go on."
-                .into();
+        let file = Scenario { about: CHECKPOINT_ABOUT.into(), ..best.clone() }.into();
         // An error is ignored here. If it persists, the write of the final result reports it.
-        let is_written =
-            program.write_scenario(file, &Scenario { about, ..best.clone() }.into()).is_ok();
+        let is_written = self.write(arguments, default_name, &file, program).is_ok();
         self.scenario = is_written.then(|| best.clone());
         self.next_write = Some(WallClock::now() + start.elapsed() * Self::PAUSE_FACTOR);
+    }
+
+    /// Writes a result in place of the previous one, and returns its path.
+    fn write(
+        &mut self,
+        arguments: &ShrinkArguments,
+        default_name: &str,
+        file: &ScenarioFile,
+        program: &Program<'_>,
+    ) -> Result<PathBuf, Failure> {
+        let path = match &arguments.out {
+            Some(out) => program.write_scenario(out, file).map(|()| out.clone())?,
+            None => program.save_record(Path::new(default_name), file, self.path.as_deref())?,
+        };
+        self.path = Some(path.clone());
+        Ok(path)
     }
 }
 

@@ -7,7 +7,6 @@ mod settings;
 mod time_limit;
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::ops::Add;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -407,7 +406,7 @@ fn search_seeds<'a>(
         }
         if let Some(FailureRecord { file, json }) = ended.record {
             let path = job.folder.join(file_name(ended.run));
-            match program.save_record(&path, &file.scenario, json) {
+            match program.save_record_text(&path, &file.scenario, json, None) {
                 Ok(path) => failure.file = Some(path.display().to_string()),
                 Err(error) => drop(write_errors.insert(error.to_string())),
             }
@@ -476,12 +475,8 @@ fn save_shrunk(
         let seed = cause.example.seed;
         let Some(shrunk) = report.shrunk.get(&seed) else { continue };
         let path = job.folder.join(file_name(&report.examples[&seed]));
-        if let Some(whole) = cause.example.file.as_deref().map(Path::new) {
-            fs::remove_file(whole).map_err(|error| files::cannot_write(whole, &error))?;
-        }
-
-        let record = &shrunk.record;
-        let file = program.save_record(&path, &record.scenario, &record.to_json())?;
+        let whole = cause.example.file.as_deref().map(Path::new);
+        let file = program.save_record(&path, &shrunk.record, whole)?;
         let file = file.display().to_string();
         cause.shrunk = Some(program.replay_command(&file));
         for failure in report.failures.iter_mut().chain([&mut cause.example]) {

@@ -1,21 +1,21 @@
 //! The output that is written while a run goes on: `--strace`, and `--trace` with a `.pcap` file.
 
-use std::fs::File;
+use std::fmt;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use elara_base::node::tap::{Tap, TapInterest, Tapped};
 use elara_base::primitives::time::Instant;
-use elara_report::pcap;
+use elara_report::{logs, pcap};
 use elara_run::machine_names;
 use elara_run::systems::System;
 use elara_scenario::{Scenario, name_hint};
 
-use crate::Failure;
 use crate::arguments::{OutputArguments, TraceFile, TraceFormat};
-use crate::files::cannot_write;
+use crate::files::{cannot_write, open_in_place};
 use crate::terminal::{Terminal, print_to_stderr};
+use crate::{Failure, outputs};
 
 /// The value of `--strace` without a node. No node has this name.
 pub const ALL_NODES: &str = "*";
@@ -29,7 +29,7 @@ pub struct LiveOutput {
 
 impl LiveOutput {
     /// Checks that the scenario has real programs if their system calls or packets are asked for,
-    /// and creates the `.pcap` file for the packets.
+    /// and that its logs would replace no other files. Creates the `.pcap` file for the packets.
     pub fn open(
         output: &OutputArguments,
         scenario: &Scenario,
@@ -49,6 +49,11 @@ impl LiveOutput {
         if let Some(name) = &output.strace {
             require_programs("system calls for `--strace`")?;
             check_machine_name(name, scenario)?;
+        }
+
+        if let Some(folder) = &output.logs {
+            let names = machine_names(scenario).into_iter().map(|name| name + ".log");
+            outputs::check_logs(folder, names.chain([logs::MERGED.to_owned()]))?;
         }
 
         let mut capture = None;
@@ -96,19 +101,24 @@ impl Tap for LiveOutput {
 }
 
 /// A `.pcap` file. It is unbuffered, so it can be read during the run, and after elara is killed.
-#[derive(Debug)]
 struct Capture {
     path: PathBuf,
-    file: File,
+    file: Mutex<Box<dyn Write + Send>>,
     /// The number of frames, or the first error.
     written: Mutex<io::Result<u64>>,
 }
 
+impl fmt::Debug for Capture {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Capture").field("path", &self.path).finish_non_exhaustive()
+    }
+}
+
 impl Capture {
     fn create(path: &Path) -> io::Result<Self> {
-        let mut file = File::create(path)?;
+        let mut file = open_in_place(path)?;
         file.write_all(&pcap::header())?;
-        Ok(Self { path: path.to_owned(), file, written: Mutex::new(Ok(0)) })
+        Ok(Self { path: path.to_owned(), file: Mutex::new(file), written: Mutex::new(Ok(0)) })
     }
 
     /// Appends a packet to the `.pcap` file. The first error is kept for later, and ends the
@@ -116,7 +126,9 @@ impl Capture {
     fn add(&self, at: Instant, frame: &[u8]) {
         let mut written = self.written.lock().expect("a write does not panic");
         if let Ok(count) = *written {
-            *written = (&self.file).write_all(&pcap::record(at, frame)).map(|()| count + 1);
+            let mut file = self.file.lock().expect("a write does not panic");
+            let result = file.write_all(&pcap::record(at, frame)).and_then(|()| file.flush());
+            *written = result.map(|()| count + 1);
         }
     }
 }

@@ -13,8 +13,8 @@ use elara_explanation::faults;
 use elara_run::report::RunReport;
 use elara_simulation::world::fault::FaultEnd;
 
-/// It has another ending than the logs of machines, so that `*.log` names no line twice.
-const MERGED: &str = "merged.txt";
+/// The name of the log of all machines. With this ending, `*.log` names no line twice.
+pub const MERGED: &str = "merged.txt";
 
 /// The name and the text of each file: for each node, for each client whose program has run, and
 /// for all together. The run must have its events.

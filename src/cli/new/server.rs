@@ -5,7 +5,6 @@ use std::path::Path;
 use std::process::Command;
 
 use clap::ValueEnum;
-use elara_base::command_line::quoted;
 use elara_report::Exit;
 use elara_scenario::ScenarioFile;
 use elara_scenario::expectations::Expectation;
@@ -169,7 +168,7 @@ fn next_steps(server: ExampleServer, scenarios: &[(String, ScenarioFile)], elara
 
     let mut lines = vec![heading];
     for (file, ScenarioFile { annotations, .. }) in scenarios {
-        let file = quoted(file);
+        let file = files::argument(file);
         lines.push(format!("  {elara} run {file}"));
         lines.push(if annotations.expect == Expectation::Ok {
             format!("  {elara} sweep {file} --seeds 20")

@@ -1,6 +1,6 @@
 //! The files and documents of `run` and `replay`.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use elara_explanation::Explanation;
 use elara_history_check::remarks_of;
@@ -13,34 +13,22 @@ use serde::Serialize;
 use crate::arguments::{Format, OutputArguments, TraceFile, TraceFormat};
 use crate::run::Job;
 use crate::terminal::Terminal;
-use crate::{Failure, export, files};
+use crate::{Failure, files, outputs};
 
-/// Checks the output files before the runs, so that no result is lost. Each file holds one run, so
-/// none is allowed if `runs` is above 1. `drawn` is the scenario file that `--drawn` asks for.
+/// Each output file holds one run, so none is allowed if `runs` is above 1. `drawn` is the scenario
+/// file that `--drawn` asks for.
 pub(super) fn check_writable(
     runs: u64,
     output: &OutputArguments,
     drawn: Option<&Path>,
 ) -> Result<(), Failure> {
-    let trace = output.trace.as_ref().map(|trace| &trace.path);
-    let files = [
-        trace,
-        output.history.as_ref(),
-        output.diagram.as_ref(),
-        output.plot.as_ref(),
-        output.report.as_ref(),
-    ];
-    let files: Vec<&Path> =
-        files.into_iter().flatten().map(PathBuf::as_path).chain(drawn).collect();
-
-    if runs > 1 && (!files.is_empty() || output.export.is_some() || output.logs.is_some()) {
+    let OutputArguments { trace, history, diagram, plot, report, export, logs, .. } = output;
+    let has_files = [history, diagram, plot, report, export, logs].into_iter().any(Option::is_some);
+    if runs > 1 && (has_files || trace.is_some() || drawn.is_some()) {
         let message = "a file holds one run; name one scenario, or write no files";
         return Err(Failure::Other(message.into()));
     }
-
-    output.export.as_deref().map_or(Ok(()), export::check)?;
-    output.logs.as_deref().map_or(Ok(()), files::check_folder)?;
-    files.into_iter().try_for_each(files::check_writable)
+    Ok(())
 }
 
 pub(super) fn write_files(
@@ -57,8 +45,11 @@ pub(super) fn write_files(
         files::write_atomically(path, &elara_report::plot::of_run(report))?;
     }
     if let Some(folder) = &output.logs {
+        let logs = elara_report::logs::render(report);
+        // The seed may have drawn more clients than the scenario names.
+        outputs::check_logs(folder, logs.iter().map(|(name, _)| name.clone()))?;
         files::create_folder(folder)?;
-        for (name, log) in elara_report::logs::render(report) {
+        for (name, log) in logs {
             files::write_atomically(&folder.join(name), &log)?;
         }
     }

@@ -194,7 +194,7 @@ fn report_variations(
     let failing = RunReport { replay: job.command.clone(), ..failing };
     let record = failure_scenario(&variation, &failing).expect("the variation has failed");
     let path = Path::new(FOLDER).join(variation_file_name(job.name.as_ref(), &failing));
-    let saved = program.save_record(&path, &record.scenario, &record.to_json());
+    let saved = program.save_record(&path, &record, None);
     let saved = saved.map(|path| path.display().to_string());
     // Without the new file, the same command finds the variation again.
     let name = saved.as_ref().unwrap_or(&job.name);

@@ -17,6 +17,8 @@ mod killed_shrink;
 mod maintenance;
 mod saved_files;
 mod stored_files;
+mod output_files;
+mod shards;
 mod sweep_cli;
 #[cfg(target_os = "linux")]
 mod trust;
