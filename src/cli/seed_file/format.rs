@@ -3,6 +3,8 @@
 //! Commit the file, like a regression test: if a fixed bug returns, the next sweep finds it within
 //! seconds. The file is sorted, and a seed that no longer fails stays until you remove it.
 
+use std::collections::BTreeSet;
+
 use elara_base::system::inputs::Fingerprint;
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +12,7 @@ use elara_explore::failure::Failure;
 
 /// A seed that has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "an object")]
 pub struct Remembered {
     /// The seed.
     pub seed: u64,
@@ -38,21 +40,39 @@ impl Remembered {
     }
 }
 
-/// Reads the lines of a file; empty lines are skipped.
+/// Reads the entries of a file. Any white space may separate them or be inside them, as after `jq`.
 ///
 /// # Errors
 /// The number of the first invalid line, from 1, and its problem.
 pub fn parse(text: &str) -> Result<Vec<Remembered>, (usize, String)> {
-    let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
-    let parse_line = |(index, line): (usize, &str)| {
-        serde_json::from_str(line).map_err(|error| {
-            // Each line is parsed alone, so the line number of the error is useless.
-            let full = error.to_string();
-            let problem = full.split(" at line ").next().unwrap_or(&full).to_owned();
-            (index + 1, problem)
-        })
-    };
-    lines.map(parse_line).collect()
+    let entries = serde_json::Deserializer::from_str(text).into_iter::<Remembered>();
+    entries.collect::<Result<_, _>>().map_err(|error| {
+        let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
+        (error.line(), describe(&error, line.trim()))
+    })
+}
+
+/// The problem of a line, without its position.
+fn describe(error: &serde_json::Error, line: &str) -> String {
+    let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| line.starts_with(prefix));
+    if starts(&["<<<<<<<", "|||||||", "=======", ">>>>>>>"]) {
+        return "this marks a conflict of a merge, after which the seeds of both sides can stay"
+            .into();
+    }
+    if starts(&["#", "//"]) {
+        return "JSON has no comments, but a seed may have a `message`".into();
+    }
+    if starts(&["["]) {
+        return "the file has one object in each line, and no list".into();
+    }
+
+    let full = error.to_string();
+    let problem = full.split(" at line ").next().unwrap_or(&full);
+    if error.is_data() {
+        problem.replace("expected u64", "expected a whole number below 2^64")
+    } else {
+        format!("not JSON: {problem}")
+    }
 }
 
 /// Writes the lines of a file.
@@ -70,7 +90,8 @@ pub fn with_failures(
     fingerprint: &Fingerprint,
 ) -> Vec<Remembered> {
     let mut all = entries.to_vec();
-    let is_new = |failure: &&Failure| entries.iter().all(|known| known.seed != failure.seed);
+    let known: BTreeSet<u64> = entries.iter().map(|entry| entry.seed).collect();
+    let is_new = |failure: &&Failure| !known.contains(&failure.seed);
     all.extend(failures.iter().filter(is_new).map(Remembered::new));
     if let Some(first_new) = all.get_mut(entries.len()) {
         first_new.fingerprint = fingerprint.clone();
@@ -115,5 +136,31 @@ mod tests {
         let (line, message) = parse(&format!("{good}\n{{\"sed\": 4}}\n")).expect_err("it is wrong");
         assert_eq!(line, 2);
         assert!(message.starts_with("unknown field `sed`"), "{message}");
+    }
+
+    #[test]
+    fn entries_may_be_separated_and_indented_in_any_way() {
+        let entry = |seed| format!(r#"{{"seed": {seed}, "checker": "a", "elara": "0.1.0"}}"#);
+        let indented = entry(9).replace(", ", ",\n  ");
+        for separator in ["\n", "\r\n", "\r", "\n\n \t", ""] {
+            let entries = parse(&format!("{}{separator}{indented}", entry(4))).unwrap();
+            assert_eq!(entries.iter().map(|entry| entry.seed).collect::<Vec<_>>(), [4, 9]);
+        }
+    }
+
+    #[test]
+    fn an_error_names_its_cause() {
+        let good = r#"{"seed": 4, "checker": "durability", "elara": "0.1.0"}"#;
+        for (line, cause) in [
+            ("<<<<<<< HEAD", "conflict of a merge"),
+            ("# flaky", "no comments"),
+            (&format!("[{good}]"), "no list"),
+            ("7", "integer `7`, expected an object"),
+            (&good.replace('4', "4.5"), "`4.5`, expected a whole number"),
+            (&good.replace('"', "'"), "not JSON"),
+        ] {
+            let (number, problem) = parse(&format!("{good}\n{line}\n{good}\n")).unwrap_err();
+            assert!(number == 2 && problem.contains(cause), "{line}: {number}: {problem}");
+        }
     }
 }
