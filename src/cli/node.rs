@@ -8,10 +8,9 @@ mod sources;
 
 use std::path::Path;
 
-use elara_base::command_line::quoted;
 use elara_report::Exit;
 
-use crate::node::sources::VENDOR;
+use crate::node::sources::{Sources, VENDOR};
 use crate::terminal::Terminal;
 use crate::{Failure, files};
 
@@ -88,6 +87,7 @@ pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> 
         Failure::Other(format!("`{path_text}` cannot name a crate; {hint}"))
     })?;
     files::check_absent(folder)?;
+    let sources = Sources::find()?;
 
     for (path, text) in files.iter().chain(&COMMON_FILES) {
         let path = folder.join(path);
@@ -100,28 +100,26 @@ pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> 
             .replace("{name}", name)
             .replace(&format!("\"{template_name}\""), &format!("\"{name}\""))
             .replace(&format!("{template_name}::"), &format!("{}::", name.replace('-', "_")));
-        // Replace each `version = "*"` by this release, or by the path of the vendored copy.
+        // Replace each `version = "*"` by the sources of this program.
         for (package, folder) in DEPENDENCIES {
             let any_version = format!("{package} = {{ version = \"*\"");
             text = text
-                .replace(&any_version, &format!("{package} = {{ {}", sources::dependency(folder)));
+                .replace(&any_version, &format!("{package} = {{ {}", sources.dependency(folder)));
         }
-        if path.ends_with("Cargo.toml") && sources::clone_root().is_some() {
+        if path.ends_with("Cargo.toml") && matches!(sources, Sources::Clone(_)) {
             text += WORKSPACE;
         }
         files::write_atomically(&path, &text)?;
     }
 
-    let mut ci_note = "\nIts GitHub workflow runs the tests and a sweep.\n".to_owned();
-    // If this program was built from a clone of elara, the new crate gets a copy of that clone.
-    if let Some(clone) = sources::clone_root() {
+    if let Sources::Clone(clone) = &sources {
         sources::vendor(clone, folder)
             .map_err(|error| files::cannot_write(&folder.join(VENDOR), &error))?;
-        ci_note +=
-            &format!("Commit {VENDOR} too: with that copy, the crate builds on any machine.\n");
     }
 
-    let folder = quoted(&path_text.to_string());
+    let ci_note =
+        format!("\nIts GitHub workflow runs the tests and a sweep.\n{}\n", sources.describe());
+    let folder = files::argument(&path_text.to_string());
     let next = next.replace("{name}", name);
     Terminal::print(&format!(
         "Wrote {path_text}: {about}. Try:\n\n  cd {folder}\n  {next}{ci_note}"
