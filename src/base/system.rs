@@ -87,6 +87,8 @@ pub struct Description {
     /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of
     /// each operation is nil.
     pub keys_max: u64,
+    /// The most nodes that a scenario may have, if the general limit would take too much memory.
+    pub nodes_max: Option<usize>,
     /// Its kinds of nodes, with their tolerance; at least one.
     pub kinds: Vec<NodeKind>,
     /// Whether its nodes need connections that deliver each message once and in order.
@@ -268,6 +270,7 @@ impl Description {
             host: HostProfile::RUST_NODES,
             file_system: FileSystem::Posix,
             keys_max: u64::MAX,
+            nodes_max: None,
             kinds: vec![NodeKind::MAJORITY],
             needs_ordered_links: false,
             has_load: false,

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
-use elara_base::system::NodeKind;
+use elara_base::system::{Description, NodeKind};
 use elara_simulation::world::cluster::{Region, Topology};
 use serde_json::{Value, json};
 
@@ -107,7 +107,24 @@ fn read_kind_sizes(json: &Json, kinds: &[NodeKind]) -> Decoded<Vec<String>> {
         sizes[position] = count(1..=NODES_MAX)(&entry.value)? as usize;
         check_size(&entry.value, &kinds[position], sizes[position])?;
     }
+
+    let total: usize = sizes.iter().sum();
+    if total as u64 > NODES_MAX {
+        let problem = format!("the cluster has {total} nodes");
+        return Err(Problem::at(json, problem).hint(format!("the limit is {NODES_MAX}")));
+    }
     Ok(Topology::names_of_kinds(kinds, &sizes))
+}
+
+/// Rejects more nodes than the system has memory for. `scenario` is the object of the whole file.
+pub fn check_size_for(system: &Description, cluster: &Topology, scenario: &Json) -> Decoded<()> {
+    let Some(limit) = system.nodes_max.filter(|limit| cluster.size() > *limit) else {
+        return Ok(());
+    };
+    let json = scenario.get("cluster").unwrap_or(scenario);
+    let problem = format!("the cluster has {} nodes", cluster.size());
+    let hint = format!("the limit for {} is {limit}", system.name);
+    Err(Problem::at_key(json, "nodes", problem).hint(hint))
 }
 
 /// Rejects a number of nodes with which their kind cannot tolerate the failures that it claims to.

@@ -1,5 +1,7 @@
 //! Reads the entries of objects, and objects whose only key selects a variant.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -84,8 +86,12 @@ pub fn read_entries<T>(
 ) -> Decoded<Vec<T>> {
     let entries = entries(json, object_name)?;
     let mut values = Vec::new();
+    let mut keys = BTreeSet::new();
     for (index, entry) in entries.iter().enumerate() {
-        reject_duplicate(&entries[..index], entry)?;
+        // The set keeps a large object from taking quadratic time.
+        if !keys.insert(&entry.key) {
+            reject_duplicate(&entries[..index], entry)?;
+        }
         values.push(read(entry)?);
     }
     Ok(values)

@@ -32,7 +32,7 @@ pub struct Json {
 pub enum JsonContent {
     Null,
     Bool(bool),
-    /// The number as it is spelled in the file.
+    /// The number as it is spelled in the file, without a fraction of zero.
     Number(String),
     Text(String),
     List(Vec<Json>),
@@ -369,7 +369,12 @@ impl Parser<'_> {
         assert!(length > 0, "any other value is a number");
 
         self.offset += length;
-        JsonContent::Number(rest[..length].to_owned())
+        // Scripts write 3.0 for 3, and JSON Schema counts that as an integer.
+        let number = match rest[..length].split_once('.') {
+            Some((whole, fraction)) if fraction.bytes().all(|digit| digit == b'0') => whole,
+            _ => &rest[..length],
+        };
+        JsonContent::Number(number.to_owned())
     }
 }
 

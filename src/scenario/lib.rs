@@ -413,6 +413,7 @@ impl Scenario {
         }
 
         let description = &self.system.description;
+        cluster::check_size_for(description, &self.cluster, json)?;
         if description.is_built_by_user()
             && let Err((problem, fix)) = description.check_faults(&self.cluster.kind_sizes())
         {

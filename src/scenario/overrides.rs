@@ -6,6 +6,10 @@
 use crate::error::{ErrorLocation, ScenarioError};
 use crate::json::{IdAllocator, Json, JsonContent, Origin};
 
+/// The maximal number of parts of a path. A file cannot be nested deeper either, and the functions
+/// on a tree are recursive.
+const STEPS_MAX: usize = 128;
+
 /// A part of a path, such as `faults` or `[0]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
@@ -33,6 +37,9 @@ pub fn apply(
     let Some(steps) = parse_path(path) else {
         return Err(error("", format!("`{path}` is not a path"), example));
     };
+    if steps.len() > STEPS_MAX {
+        return Err(error("", format!("the path has more than {STEPS_MAX} parts"), example));
+    }
 
     if value.trim() == "null"
         && let [parents @ .., Step::Key(key)] = &steps[..]

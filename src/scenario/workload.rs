@@ -40,6 +40,12 @@ impl Named for Routing {
 /// The maximal weight of a function in `operations`.
 pub(super) const WEIGHT_MAX: u32 = 1_000_000;
 
+/// The maximal number of keys. The final reads cover all of them, and take about 3 kB for each.
+const KEYS_MAX: u64 = 100_000;
+
+/// The maximal number of clients, in all groups. The network has a table of all pairs of hosts.
+const CLIENTS_MAX: u32 = 10_000;
+
 /// Lists the keys that say how often clients invoke operations.
 fn pace_keys(workload: &mut WorkloadOptions, keys: &mut Keys<'_>) {
     keys.key("think", "the wait from an answer to the next operation; default exponential 20ms")
@@ -87,7 +93,7 @@ impl Object for WorkloadOptions {
         .omit_default(&mut self.arguments, ARGUMENTS);
 
         keys.key("keys", "how many keys there are; default 8")
-            .defaulted(&mut self.keys, number::<1, { 1 << 32 }>());
+            .defaulted(&mut self.keys, number::<1, KEYS_MAX>());
         keys.key(
             "writes-per-key",
             "after how many writes a new key replaces a key of transactions or logs; default never",
@@ -159,7 +165,7 @@ impl Object for ClientGroup {
         keys.object("the group of clients", "Clients with the same properties.");
         keys.key("count", "how many; default 1")
             .synonyms(&["number", "clients", "concurrency"])
-            .defaulted(&mut self.count, number32::<1, 10_000>());
+            .defaulted(&mut self.count, number32::<1, CLIENTS_MAX>());
         keys.key("near", "the region they are in; none if left out")
             .optional(&mut self.near, REGION);
         keys.key("operations", "their own functions instead of the workload's")
@@ -172,9 +178,18 @@ impl Object for ClientGroup {
 
 /// Groups of clients. The error for a plain number shows the right syntax.
 const GROUPS: Codec<Vec<ClientGroup>> = Codec {
-    read: |json, context| match json.content {
-        JsonContent::List(_) => (objects().read)(json, context),
-        _ => Err(Problem::expected(json, "a list of groups, such as [{ \"count\": 4 }]")),
+    read: |json, context| {
+        let JsonContent::List(_) = json.content else {
+            return Err(Problem::expected(json, "a list of groups, such as [{ \"count\": 4 }]"));
+        };
+
+        let groups: Vec<ClientGroup> = (objects().read)(json, context)?;
+        let count = count_clients(&groups);
+        if count > u64::from(CLIENTS_MAX) {
+            let problem = format!("the groups have {count} clients in all");
+            return Err(Problem::at(json, problem).hint(format!("the limit is {CLIENTS_MAX}")));
+        }
+        Ok(groups)
     },
     ..objects()
 };

@@ -526,7 +526,9 @@ impl Simulation {
                 .iter()
                 .flat_map(|entry| workload.resolved(entry).operation.final_reads())
                 .collect(),
-            _ => clients.iter().flat_map(|slot| slot.client.generator.final_reads()).collect(),
+            _ => {
+                without_repetitions(clients.iter().map(|slot| slot.client.generator.final_reads()))
+            }
         };
         reads.extend(clients.iter_mut().flat_map(|slot| slot.client.generator.begin_final()));
         if !reads_every_node {
@@ -551,6 +553,22 @@ impl Simulation {
         };
         reads.iter().flat_map(|read| nodes.iter().map(|node| (read.clone(), *node))).collect()
     }
+}
+
+/// The operations of some lists, in any order. Each client lists a read of each key, so the lists
+/// may not fit into the memory together.
+fn without_repetitions(lists: impl Iterator<Item = Vec<Operation>>) -> Vec<Operation> {
+    let mut all = Vec::new();
+    let mut previous = Vec::new();
+    for list in lists {
+        if list != previous {
+            all.extend_from_slice(&list);
+            all.sort_unstable();
+            all.dedup();
+            previous = list;
+        }
+    }
+    all
 }
 
 /// The share of the final operations that the client with this index gets. `fixed_nodes` has the

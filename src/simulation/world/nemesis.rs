@@ -18,8 +18,8 @@ use elara_base::primitives::time::Instant;
 
 use crate::world::fault::{ConcreteFault, ScheduledFault, Trigger};
 
-/// The maximum number of faults that a generator may draw for one run.
-pub const FAULTS_PER_GENERATOR_MAX: u64 = 100_000;
+/// The maximum number of faults that all generators together may draw for one run.
+pub const DRAWN_FAULTS_MAX: u64 = 200_000;
 
 /// A random power failure waits at most this long for something unsynced.
 const AIM_MAX: Duration = Duration::from_secs(1);
@@ -32,10 +32,8 @@ const DURATION_MIN: Duration = Duration::from_nanos(1);
 /// Generator `i` uses the stream ids from `i + 1` times this number on. Explicit faults use their
 /// indices.
 const STREAM_IDS_PER_GENERATOR: u64 = 1_000_000;
-const _: () = assert!(
-    FAULTS_PER_GENERATOR_MAX < STREAM_IDS_PER_GENERATOR,
-    "the ids of two generators never overlap"
-);
+const _: () =
+    assert!(DRAWN_FAULTS_MAX < STREAM_IDS_PER_GENERATOR, "the ids of two generators never overlap");
 
 /// One generator of random faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,10 +120,10 @@ pub enum HealScope {
     Core,
 }
 
-/// A generator draws more than [`FAULTS_PER_GENERATOR_MAX`] faults.
+/// The generators draw more than [`DRAWN_FAULTS_MAX`] faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TooManyFaults {
-    /// Its index in the list.
+    /// The index of the one that has drawn most.
     pub generator: usize,
 }
 
@@ -134,8 +132,8 @@ impl fmt::Display for TooManyFaults {
         let index = self.generator;
         write!(
             f,
-            "nemesis[{index}] draws more than {FAULTS_PER_GENERATOR_MAX} faults in a run; give it \
-             a longer `every`"
+            "the nemesis draws more than {DRAWN_FAULTS_MAX} faults in a run; give \
+             nemesis[{index}] a longer `every`"
         )
     }
 }
@@ -159,13 +157,15 @@ pub fn assign_stream_ids(schedule: &mut [ScheduledFault]) {
 /// Draws the faults of these generators, in time order.
 ///
 /// # Errors
-/// If a generator draws more than [`FAULTS_PER_GENERATOR_MAX`] faults.
+/// If they draw more than [`DRAWN_FAULTS_MAX`] faults.
 pub fn draw(
     seed: u64,
     generators: &[Generator],
     window: FaultWindow,
 ) -> Result<Vec<ScheduledFault>, TooManyFaults> {
     let mut schedule = Vec::new();
+    // The most faults of one generator, and its index.
+    let mut busiest = (0, 0);
     for (index, generator) in generators.iter().enumerate() {
         // A generator's stream 0 decides the gaps, and its stream n the details of its n-th fault.
         let mut gaps = Stream::new(seed, Purpose::Nemesis, index as u64, 0);
@@ -177,11 +177,12 @@ pub fn draw(
 
         let mut count = 0;
         while at < window.to {
-            if count == FAULTS_PER_GENERATOR_MAX {
-                return Err(TooManyFaults { generator: index });
+            if schedule.len() as u64 == DRAWN_FAULTS_MAX {
+                return Err(TooManyFaults { generator: busiest.1 });
             }
 
             count += 1;
+            busiest = busiest.max((count, index));
             let mut stream = Stream::new(seed, Purpose::Nemesis, index as u64, count);
             let lasts = generator.lasts.map(|lasts| lasts.draw(&mut stream).max(DURATION_MIN));
             let gap = generator.every.draw(&mut gaps);
@@ -286,5 +287,16 @@ mod tests {
         let error =
             draw(1, &[pauses_every(1), busy], WINDOW).expect_err("30 s are 30,000,000,000 ns");
         assert_eq!(error, TooManyFaults { generator: 1 });
+    }
+
+    #[test]
+    fn the_limit_of_faults_holds_for_all_generators_together() {
+        let every = |micros| Generator {
+            every: Distribution::Constant(Duration::from_micros(micros)),
+            ..pauses_every(1)
+        };
+        // They draw about 150,000 and 100,000 faults.
+        let error = draw(1, &[every(200), every(300)], WINDOW).expect_err("they are too many");
+        assert_eq!(error, TooManyFaults { generator: 0 });
     }
 }

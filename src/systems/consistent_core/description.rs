@@ -78,6 +78,7 @@ pub fn description() -> Description {
             message_fields: raft::MESSAGE_FIELDS,
         },
         author: Author::Book,
+        nodes_max: Some(500),
         ..Description::new("consistent-core")
     }
 }

@@ -62,6 +62,7 @@ pub fn description() -> Description {
             ..Presentation::NONE
         },
         author: Author::Book,
+        nodes_max: Some(2_000),
         ..Description::new("gossip-membership")
     }
 }

@@ -68,6 +68,7 @@ pub fn description() -> Description {
             message_fields: paxos::MESSAGE_FIELDS,
         },
         author: Author::Book,
+        nodes_max: Some(2_000),
         ..Description::new("paxos-kv")
     }
 }

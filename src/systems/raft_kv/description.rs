@@ -75,6 +75,7 @@ pub fn description() -> Description {
             message_fields: raft::MESSAGE_FIELDS,
         },
         author: Author::Book,
+        nodes_max: Some(2_000),
         ..Description::new("raft-kv")
     }
 }

@@ -71,6 +71,7 @@ pub fn description() -> Description {
             message_fields: raft::MESSAGE_FIELDS,
         },
         author: Author::Book,
+        nodes_max: Some(100),
         ..Description::new("txn-kv")
     }
 }

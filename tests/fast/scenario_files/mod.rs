@@ -1,5 +1,6 @@
 //! The format of scenarios, with its schema, errors and warnings.
 
+mod limits;
 mod scenario_errors;
 mod scenario_format;
 mod scenario_in_code;

@@ -1,0 +1,64 @@
+//! The sizes that a scenario or an option may name, as `docs/reference/scenarios.md` lists them.
+
+use elara_scenario::Scenario;
+use support::folder::{SPLIT, TestFolder};
+use support::program::SMALL;
+
+fn parse(changes: &[String]) -> Result<Scenario, String> {
+    Scenario::parse("s.json", SMALL.as_bytes(), changes).map_err(|error| error.to_string())
+}
+
+#[test]
+fn a_size_is_accepted_up_to_its_limit_and_the_error_names_that() {
+    for (change, limit) in [
+        ("workload.keys=N", 100_000),
+        ("workload.transaction-length=N", 10_000),
+        ("workload.rate=N", 1_000_000),
+        ("workload.clients[0].count=N", 10_000),
+        ("cluster.nodes=N", 2_000),
+    ] {
+        let with = |size: u64| parse(&[change.replace('N', &size.to_string())]).map(drop);
+        assert_eq!(with(limit), Ok(()));
+        let error = with(limit + 1).expect_err(change);
+        assert!(error.starts_with("--set ") && error.contains(&format!(" {limit}")), "{error}");
+    }
+}
+
+#[test]
+fn a_system_with_much_state_for_each_pair_of_nodes_has_fewer_nodes() {
+    for (system, limit) in [("txn-kv", 100), ("partition-log", 500), ("consistent-core", 500)] {
+        let changes = [format!("system.kind={system}"), format!("cluster.nodes={}", limit + 1)];
+        let error = parse(&changes).unwrap_err();
+        assert!(error.ends_with(&format!("the limit for {system} is {limit}")), "{error}");
+    }
+}
+
+#[test]
+fn the_limit_of_clients_holds_for_all_groups_together() {
+    let error = parse(&[r#"workload.clients=[{"count":10000},{"count":1}]"#.into()]).unwrap_err();
+    assert!(error.ends_with("the groups have 10001 clients in all; the limit is 10000"), "{error}");
+}
+
+#[test]
+fn a_long_path_does_not_overflow_the_stack() {
+    let error = parse(&[format!("{}a=1", "a.".repeat(60_000))]).unwrap_err();
+    assert!(error.contains("the path has more than 128 parts"));
+}
+
+#[test]
+fn a_command_refuses_a_size_past_its_limit() {
+    let place = TestFolder::new();
+    place.refused("run west-coast-partition --set workload.keys=1000000000", "from 1 to 100000,");
+
+    let seeds = std::fs::File::create(place.path("calm.seeds.jsonl")).expect("there is room");
+    seeds.set_len((64 << 20) + 1).expect("there is room");
+    place.refused("sweep calm.json", "calm.seeds.jsonl is limited to 64 MiB");
+}
+
+#[test]
+fn a_whole_number_may_have_a_fraction_of_zero() {
+    let parse = |text: &str| Scenario::parse("s.json", text.as_bytes(), &[]);
+    let from_script = SPLIT.replace(": 1,", ": 1.0,").replace(": 3 ", ": 3.00 ");
+    assert_eq!(parse(&from_script), Ok(parse(SPLIT).expect("it is valid")));
+    assert!(parse(&SPLIT.replace(": 3 ", ": 3.01 ")).is_err());
+}
