@@ -8,7 +8,6 @@
 pub mod pairs;
 
 use std::cell::RefCell;
-use std::num::NonZeroU64;
 use std::path::Path;
 use std::time::Instant as WallClock;
 
@@ -16,6 +15,7 @@ use clap::Args;
 use elara_base::primitives::time::nanos;
 use elara_checkers::When;
 use elara_checkers::registry::PROGRESS;
+use elara_explore::seeds::SEEDS_MAX;
 use elara_report::Exit;
 use elara_report::ablate::{AblationReport, AblationRow};
 use elara_run::pool::Pool;
@@ -53,8 +53,9 @@ pub struct AblateArguments {
     #[arg(long, value_name = "PATH=VALUE")]
     pub set: Vec<String>,
     /// How many seeds must be ok with every pattern on
-    #[arg(long, value_name = "N", default_value = "20")]
-    pub seeds: NonZeroU64,
+    #[arg(long, value_name = "N", default_value_t = 20)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=SEEDS_MAX))]
+    pub seeds: u64,
     /// How many runs in parallel; default: one for each core
     #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
     pub jobs: Option<Pool>,
@@ -103,7 +104,7 @@ fn run_jobs(
     arguments: &AblateArguments,
     program: &Program<'_>,
 ) -> Result<AblationReport, Failure> {
-    let seeds = arguments.seeds.get();
+    let seeds = arguments.seeds;
     let runs = jobs.iter().map(|job| seeds + job.file.annotations.ablations.len() as u64).sum();
     let bar = RefCell::new(SweepBar::new("ablate", None));
 

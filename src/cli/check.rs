@@ -130,9 +130,6 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
         let message = "--report draws one history; name one";
         return Err(Failure::Other(message.into()));
     }
-    if let Some(path) = &arguments.report {
-        files::check_writable(path)?;
-    }
 
     let known = program.workloads();
     let model = arguments.model.as_deref().map(|name| model_named(name, &known)).transpose();

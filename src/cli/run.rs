@@ -29,7 +29,7 @@ use crate::arguments::{
 };
 use crate::next::{self, ScenarioSource};
 use crate::program::Program;
-use crate::run::outputs::{check_writable, print_document, write_files};
+use crate::run::outputs::{check_one_run, print_document, write_files};
 pub use crate::run::outputs::{has_extension, write_page};
 pub use crate::run::replay::replay;
 use crate::tap::LiveOutput;
@@ -90,7 +90,7 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
     } else {
         arguments.scenarios.len() as u64
     };
-    check_writable(runs, &arguments.output, arguments.drawn.as_deref())?;
+    check_one_run(runs, &arguments.output, arguments.drawn.as_deref())?;
 
     let jobs: Vec<Job<'_>> = if arguments.program.is_given() {
         program_jobs(arguments, program)?

@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant as WallClock};
 
-use elara_base::command_line::quoted;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::nanos;
 use elara_explanation::Explanation;
@@ -232,7 +231,12 @@ fn new_job<'a>(
         annotations,
         failures_max: arguments.max_failures,
         remembered: seed_file.as_ref().map_or(Ok(BTreeSet::new()), SeedFile::seeds)?,
-        command: program.command_for("replay", &quoted(name), &arguments.changes.without, &set),
+        command: program.command_for(
+            "replay",
+            &files::argument(name),
+            &arguments.changes.without,
+            &set,
+        ),
         shrinks: !arguments.no_shrink,
         failing_runs: match arguments.keep {
             Some(_) => FailingRuns::Recorded,
@@ -311,15 +315,11 @@ fn check_setup(job: &Job<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Checks the output files first, so that hours of work are not lost. If a JSON or CSV output needs
-/// a row for each run, returns a temporary file that collects these rows.
+/// If a JSON or CSV output needs a row for each run, returns a temporary file that collects them.
 pub fn open_outputs(
     output: &SweepOutput,
     metrics: &MetricsOutput,
 ) -> Result<Option<RowFile>, Failure> {
-    for path in [&output.out, &output.report, &metrics.csv, &metrics.plot].into_iter().flatten() {
-        files::check_writable(path)?;
-    }
     let has_rows = output.format == Format::Json || output.out.is_some() || metrics.csv.is_some();
     has_rows.then(RowFile::create).transpose()
 }
@@ -475,15 +475,14 @@ fn save_shrunk(
         let seed = cause.example.seed;
         let Some(shrunk) = report.shrunk.get(&seed) else { continue };
         let path = job.folder.join(file_name(&report.examples[&seed]));
-        let whole = cause.example.file.as_deref().map(Path::new);
-        let file = program.save_record(&path, &shrunk.record, whole)?;
-        let file = file.display().to_string();
-        cause.shrunk = Some(program.replay_command(&file));
-        for failure in report.failures.iter_mut().chain([&mut cause.example]) {
-            if failure.seed == seed && failure.file.is_some() {
-                failure.file = Some(file.clone());
-            }
+        let whole_run = cause.example.file.as_deref().map(Path::new);
+        let path = program.save_record(&path, &shrunk.record, whole_run)?;
+        let of_seed = report.failures.iter_mut().filter(|failure| failure.seed == seed);
+        for file in of_seed.chain([&mut cause.example]).filter_map(|failure| failure.file.as_mut())
+        {
+            *file = path.display().to_string();
         }
+        cause.shrunk = Some(program.replay_command(&path.to_string_lossy()));
     }
     Ok(())
 }

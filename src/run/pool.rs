@@ -21,6 +21,18 @@ use elara_base::primitives::sorted::SortedMap;
 /// The usual stack size of a main thread, so that a run that works alone also works in a pool.
 const STACK_BYTES: usize = 8 << 20;
 
+/// Whether one more worker and the `started` ones would have memory left for their work. Under
+/// `ulimit -v`, their stacks could take it all, and the next allocation would abort the process.
+fn has_memory_for(started: u64) -> bool {
+    const SHARED_BYTES: usize = 128 << 20;
+    let bytes = SHARED_BYTES.saturating_add((started as usize).saturating_mul(STACK_BYTES));
+    let mut untouched = Vec::<u8>::new();
+    let is_available = untouched.try_reserve(bytes).is_ok();
+    // The compiler may remove an allocation that nothing uses.
+    std::hint::black_box(untouched);
+    is_available
+}
+
 /// The number of threads to work with. They are started for each call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pool {
@@ -69,9 +81,10 @@ impl Pool {
                     .is_ok()
             };
 
-            // A machine at its limit of threads does the work with fewer, or on this one.
+            // A machine at its limit of threads or memory does the work with fewer, or on this one.
             let wanted = count.min(self.jobs.get() as u64);
-            let started = (0..wanted).take_while(start_worker).count();
+            let affordable = (0..wanted).take_while(|&started| has_memory_for(started));
+            let started = affordable.take_while(start_worker).count();
             if started == 0 {
                 return (0..count).try_for_each(|item| consume(item, work(item)?));
             }

@@ -17,7 +17,7 @@ use crate::{Failure, files, outputs};
 
 /// Each output file holds one run, so none is allowed if `runs` is above 1. `drawn` is the scenario
 /// file that `--drawn` asks for.
-pub(super) fn check_writable(
+pub(super) fn check_one_run(
     runs: u64,
     output: &OutputArguments,
     drawn: Option<&Path>,

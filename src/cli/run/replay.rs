@@ -4,7 +4,6 @@
 
 use std::path::Path;
 
-use elara_base::command_line::quoted;
 use elara_explore::failure::{failure_scenario, variation_file_name};
 use elara_explore::records::{record_files, with_more_time, with_present_sizes};
 use elara_explore::testing::FOLDER;
@@ -26,7 +25,7 @@ use crate::next::ScenarioSource;
 use crate::program::Program;
 use crate::progress::{RunOutcome, SweepBar};
 use crate::run::{
-    FirstRun, Job, ReportedRun, check_writable, first_run, repeater, report_run, run_each,
+    FirstRun, Job, ReportedRun, check_one_run, first_run, repeater, report_run, run_each,
     run_options,
 };
 use crate::seed_file::SeedFile;
@@ -43,7 +42,7 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
         names.extend(paths.iter().map(|path| path.display().to_string()));
     }
 
-    check_writable(names.len() as u64, output, None)?;
+    check_one_run(names.len() as u64, output, None)?;
     let jobs = names.iter().map(|name| replay_job(name, arguments, program));
     let jobs: Vec<Job<'_>> = jobs.collect::<Result<_, _>>()?;
 
@@ -242,7 +241,7 @@ fn replay_job<'a>(
         }
     }
 
-    let command = program.command_for("replay", &quoted(name), without, set);
+    let command = program.command_for("replay", &files::argument(name), without, set);
     let (origin, command) = match (&annotations.failure, arguments.seed) {
         (Some(_), _) => (ScenarioSource::Record(name), program.replay_command(name)),
         (None, Some(_)) => {

@@ -157,6 +157,20 @@ fn shrink_reuses_an_identical_record_and_keeps_an_edited_one() {
 }
 
 #[test]
+fn a_sweep_keeps_an_edited_record_and_names_the_new_one() {
+    let place = folder();
+    let sweep = "sweep split.json --seeds 1 --no-remember --no-shrink --keep found --format json";
+    let saved = || place.document(sweep).0["failures"][0]["file"].as_str().map(str::to_owned);
+
+    let first = saved().expect("the seed fails");
+    assert_eq!(saved().as_ref(), Some(&first));
+
+    place.write(&first, "my notes");
+    assert_eq!(saved(), Some(first.replace(".json", "-2.json")));
+    assert_eq!(place.read(&first), "my notes");
+}
+
+#[test]
 fn a_suggested_command_does_not_turn_a_file_into_an_option() {
     let place = folder();
     place.write("-a.json", &place.read("split.json").replace("\"split\"", "\"-a\""));

@@ -49,10 +49,24 @@ fn a_long_path_does_not_overflow_the_stack() {
 fn a_command_refuses_a_size_past_its_limit() {
     let place = TestFolder::new();
     place.refused("run west-coast-partition --set workload.keys=1000000000", "from 1 to 100000,");
+    place.refused("ablate pre-vote --seeds 18446744073709551615", "1..=1000000000000");
 
     let seeds = std::fs::File::create(place.path("calm.seeds.jsonl")).expect("there is room");
     seeds.set_len((64 << 20) + 1).expect("there is room");
     place.refused("sweep calm.json", "calm.seeds.jsonl is limited to 64 MiB");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_sweep_starts_only_the_threads_that_a_cap_on_memory_allows() {
+    let sweep = "sweep - -q --seeds 300 --jobs 1024 --set duration=1ms --set system.kind=lsm-store";
+    let output = std::process::Command::new("sh")
+        .args(["-c", &format!("ulimit -v 1000000 && echo '{SMALL}' | \"$0\" {sweep}")])
+        .arg(support::elara_path())
+        .output()
+        .expect("the shell starts");
+    let report = support::program::out(&output);
+    assert!(report.contains(" 300 "), "{report}{}", support::stderr(&output));
 }
 
 #[test]
