@@ -81,6 +81,11 @@ impl ErrorSite<'_> {
             return Some(Diagnosis::new(self.offset, "this is a comment", hint));
         }
 
+        if self.rest.starts_with("```") {
+            let hint = "remove both lines with ```";
+            return Some(Diagnosis::new(self.offset, "this marks a block of Markdown", hint));
+        }
+
         if self.rest.starts_with(QUOTES) {
             let inner = self.rest.trim_start_matches(QUOTES);
             let end = inner.find(|c| c == '\n' || QUOTES.contains(&c)).unwrap_or(inner.len());

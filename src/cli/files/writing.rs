@@ -34,12 +34,7 @@ impl Destination {
             let Some((folder, name)) = path.parent().zip(path.file_name()) else {
                 return path.canonicalize().map(Self::File);
             };
-            let folder = match folder.canonicalize() {
-                Ok(folder) => folder,
-                // A device of Windows, such as `NUL`, is in no folder.
-                Err(_) if path.exists() => return Ok(Self::OtherStream),
-                Err(error) => return Err(error),
-            };
+            let folder = folder.canonicalize()?;
 
             if Path::new("/dev/fd").canonicalize().is_ok_and(|own| own == folder) {
                 return match name.to_str() {

@@ -45,6 +45,11 @@ impl Remembered {
 /// # Errors
 /// The number of the first invalid line, from 1, and its problem.
 pub fn parse(text: &str) -> Result<Vec<Remembered>, (usize, String)> {
+    // serde would read the items of a list as the fields of one entry.
+    if text.trim_start().starts_with('[') {
+        return Err((1, "the file has one object in each line, and no list".into()));
+    }
+
     let entries = serde_json::Deserializer::from_str(text).into_iter::<Remembered>();
     entries.collect::<Result<_, _>>().map_err(|error| {
         let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
@@ -61,9 +66,6 @@ fn describe(error: &serde_json::Error, line: &str) -> String {
     }
     if starts(&["#", "//"]) {
         return "JSON has no comments, but a seed may have a `message`".into();
-    }
-    if starts(&["["]) {
-        return "the file has one object in each line, and no list".into();
     }
 
     let full = error.to_string();
@@ -154,7 +156,6 @@ mod tests {
         for (line, cause) in [
             ("<<<<<<< HEAD", "conflict of a merge"),
             ("# flaky", "no comments"),
-            (&format!("[{good}]"), "no list"),
             ("7", "integer `7`, expected an object"),
             (&good.replace('4', "4.5"), "`4.5`, expected a whole number"),
             (&good.replace('"', "'"), "not JSON"),
@@ -162,5 +163,6 @@ mod tests {
             let (number, problem) = parse(&format!("{good}\n{line}\n{good}\n")).unwrap_err();
             assert!(number == 2 && problem.contains(cause), "{line}: {number}: {problem}");
         }
+        assert!(parse(&format!("[\n{good}\n]")).unwrap_err().1.contains("no list"));
     }
 }

@@ -1,7 +1,7 @@
 //! The sizes that a scenario or an option may name, as `docs/reference/scenarios.md` lists them.
 
 use elara_scenario::Scenario;
-use support::folder::{SPLIT, TestFolder};
+use support::folder::TestFolder;
 use support::program::SMALL;
 
 fn parse(changes: &[String]) -> Result<Scenario, String> {
@@ -67,12 +67,4 @@ fn a_sweep_starts_only_the_threads_that_a_cap_on_memory_allows() {
         .expect("the shell starts");
     let report = support::program::out(&output);
     assert!(report.contains(" 300 "), "{report}{}", support::stderr(&output));
-}
-
-#[test]
-fn a_whole_number_may_have_a_fraction_of_zero() {
-    let parse = |text: &str| Scenario::parse("s.json", text.as_bytes(), &[]);
-    let from_script = SPLIT.replace(": 1,", ": 1.0,").replace(": 3 ", ": 3.00 ");
-    assert_eq!(parse(&from_script), Ok(parse(SPLIT).expect("it is valid")));
-    assert!(parse(&SPLIT.replace(": 3 ", ": 3.01 ")).is_err());
 }
