@@ -20,28 +20,31 @@ use serde_json::Value;
 const DERIVED_KEYS: [&str; 6] = ["cluster", "network", "disk", "workload", "calm", "duration"];
 
 /// Saves a record at this path, or as `NAME-2.json`, `NAME-3.json` and so on if another text is
-/// there. Returns the path of the file that has it.
+/// there. Returns the path of the file that has it, and whether that file is new.
 ///
 /// # Errors
 /// If the file or its folder cannot be written.
-pub fn save(path: &Path, json: &str) -> io::Result<PathBuf> {
+pub fn save(path: &Path, json: &str) -> io::Result<(PathBuf, bool)> {
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
 
+    let has_text =
+        |path: &Path| path.is_file() && fs::read(path).is_ok_and(|old| old == json.as_bytes());
+
     let mut candidate = path.to_owned();
-    for number in 2.. {
+    for number in 2_u64.. {
         // Tests run in parallel, so only the creation can tell that a name is free.
         match File::create_new(&candidate) {
             Ok(mut file) => {
                 file.write_all(json.as_bytes()).inspect_err(|_| _ = fs::remove_file(&candidate))?;
-                break;
+                return Ok((candidate, true));
             }
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-            Err(_) if fs::read(&candidate).is_ok_and(|old| old == json.as_bytes()) => break,
+            Err(_) if has_text(&candidate) => break,
             Err(_) => candidate = path.with_file_name(format!("{stem}-{number}.json")),
         }
     }
-    Ok(candidate)
+    Ok((candidate, false))
 }
 
 /// The path itself; or if it is a folder, the JSON files in it and in its subfolders, sorted.

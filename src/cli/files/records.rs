@@ -4,15 +4,15 @@
 //! failure. So a record that differs from `NAME.json` becomes `NAME-2.json`, and so on. A record
 //! that is there already is not written again.
 
-use std::fs::{self, File};
-use std::io::ErrorKind;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use elara_base::primitives::sorted::SortedSet;
+use elara_explore::records;
 
 use crate::Failure;
-use crate::files::{cannot_write, write_atomically};
+use crate::files::cannot_write;
 
 /// The records that this process has created. It may replace only those.
 #[derive(Default)]
@@ -30,49 +30,24 @@ impl Records {
         draft: Option<&Path>,
     ) -> Result<PathBuf, Failure> {
         let mut created = self.created.lock().expect("nothing panics with the lock");
-        let draft = draft.filter(|draft| created.contains(*draft));
+        let (path, is_new) =
+            records::save(wanted, json).map_err(|error| cannot_write(wanted, &error))?;
 
-        let mut existing = names(wanted).take_while(|path| path.symlink_metadata().is_ok());
-        if let Some(same) = existing.find(|path| has_content(path, json)) {
-            if let Some(draft) = draft.filter(|draft| *draft != same) {
+        match draft.filter(|draft| created.contains(*draft) && *draft != path) {
+            Some(draft) if is_new => {
+                fs::rename(&path, draft).map_err(|error| cannot_write(draft, &error))?;
+                return Ok(draft.to_owned());
+            }
+            Some(draft) => {
                 // A draft that stays does no harm.
                 let _ = fs::remove_file(draft);
                 created.remove(draft);
             }
-            return Ok(same);
+            None if is_new => _ = created.insert(path.clone()),
+            None => {}
         }
-        if let Some(draft) = draft {
-            return write_atomically(draft, json).map(|()| draft.to_owned());
-        }
-
-        let path = reserve(wanted)?;
-        write_atomically(&path, json).inspect_err(|_| drop(fs::remove_file(&path)))?;
-        created.insert(path.clone());
         Ok(path)
     }
-}
-
-/// `NAME.json`, `NAME-2.json`, `NAME-3.json` and so on, without end.
-fn names(wanted: &Path) -> impl Iterator<Item = PathBuf> {
-    let stem = wanted.file_stem().unwrap_or_default().display();
-    let numbered =
-        (2_u64..).map(move |number| wanted.with_file_name(format!("{stem}-{number}.json")));
-    std::iter::once(wanted.to_owned()).chain(numbered)
-}
-
-/// Creates an empty file under the first free name, so that no other process takes it too.
-fn reserve(wanted: &Path) -> Result<PathBuf, Failure> {
-    let create = |path: PathBuf| match File::create_new(&path) {
-        Ok(_) => Some(Ok(path)),
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => None,
-        Err(error) => Some(Err(cannot_write(&path, &error))),
-    };
-    names(wanted).find_map(create).expect("the names have no end")
-}
-
-fn has_content(path: &Path, text: &str) -> bool {
-    path.metadata().is_ok_and(|file| file.is_file() && file.len() == text.len() as u64)
-        && fs::read(path).is_ok_and(|bytes| bytes == text.as_bytes())
 }
 
 #[cfg(test)]

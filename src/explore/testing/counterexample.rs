@@ -191,7 +191,7 @@ pub(super) fn save(system: &dyn System, record: &ScenarioFile, name: &str) -> Sa
 fn write(record: &ScenarioFile, name: &str) -> Result<String, String> {
     let path = Path::new(FOLDER).join(name);
     match records::save(&path, &record.to_json()) {
-        Ok(path) => Ok(path.to_string_lossy().into_owned()),
+        Ok((path, _)) => Ok(path.to_string_lossy().into_owned()),
         Err(error) => Err(format!("not saved: cannot write {}: {error}", path.display())),
     }
 }
