@@ -51,7 +51,6 @@
 
 mod progress;
 
-use std::panic::Location;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{fmt, fs, slice};
@@ -65,7 +64,7 @@ use proptest::arbitrary::any;
 use proptest::strategy::{NewTree, Strategy, ValueTree};
 use proptest::test_runner::{Config, TestCaseError, TestRunner};
 
-use crate::progress::{Attempt, FirstFailure, Origin, Test};
+use crate::progress::{Attempt, FirstFailure, Test};
 
 /// A test that builds another cluster for each case keeps at most this many scenarios.
 const SCENARIOS_MAX: usize = 64;
@@ -76,7 +75,6 @@ const SCENARIOS_MAX: usize = 64;
 /// The scenario is derived from the nodes' timers, once for the whole test. But if each case builds
 /// its cluster from closures that capture values, each case derives its own. Pass other arguments
 /// of the test to the nodes in that way, and not through a `static`.
-#[track_caller]
 pub fn cases() -> Cases {
     Cases::new(None)
 }
@@ -98,11 +96,11 @@ pub fn cases_of(file: &str) -> Cases {
 ///
 /// # Panics
 /// At the end of a test that has passed all its cases, if a sweep with the same runs would not pass:
-/// for example, if no case has reached some [`sometimes`](elara::Cluster::sometimes) of the system.
+/// for example, if no case has reached some [`sometimes`](elara::Cluster::sometimes) of a system.
+/// Also if no case was checked, or if the test has ignored a failed check.
 #[derive(Debug)]
 #[must_use]
 pub struct Cases {
-    origin: Origin,
     file: Option<Arc<ScenarioText>>,
     /// The test of its latest case.
     test: Mutex<Option<Test>>,
@@ -115,10 +113,8 @@ struct ScenarioText {
 }
 
 impl Cases {
-    #[track_caller]
     fn new(file: Option<ScenarioText>) -> Self {
-        let origin = (Location::caller(), file.as_ref().map(|file| file.path.clone()));
-        Self { origin, file: file.map(Arc::new), test: Mutex::default() }
+        Self { file: file.map(Arc::new), test: Mutex::default() }
     }
 }
 
@@ -129,10 +125,7 @@ impl Strategy for Cases {
     fn new_tree(&self, runner: &mut TestRunner) -> NewTree<Self> {
         // 32 bits are enough for any test, and short enough to type.
         let drawn = any::<u32>().new_tree(runner)?.current();
-        let (test, case) = Test::begin_case(&self.origin, runner).ok_or(
-            "this version of proptest does not tell how many cases have passed, so elara cannot \
-             make the final checks of the test; use an earlier one",
-        )?;
+        let (test, case) = Test::begin_case(runner)?;
         let earlier =
             self.test.lock().unwrap_or_else(PoisonError::into_inner).replace(test.clone());
         if let Some(earlier) = earlier.filter(|earlier| !earlier.is(&test)) {
@@ -251,9 +244,10 @@ impl Case {
     /// proptest draws another case. Otherwise it is a failure too.
     pub fn check(&self, system: &dyn System) -> Result<RunReport, TestCaseError> {
         let Attempt { test, number } = &*self.attempt;
+        let name = system.description().name;
         let mut progress = test.progress();
         progress.is_rejected = false;
-        let role = if progress.has_passed { CaseRole::Later } else { CaseRole::First };
+        let role = if progress.passed.contains(&name) { CaseRole::Later } else { CaseRole::First };
         // proptest now tries smaller arguments. The run is shrunk only for the first ones.
         let first = progress.failure.as_ref().filter(|first| first.attempt != *number);
         let first = first.map(|first| first.message.clone());
@@ -271,7 +265,9 @@ impl Case {
                 Err(TestCaseError::reject(reason.clone()))
             }
             (Ok(run), first) => {
-                progress.has_passed |= first.is_none();
+                if role == CaseRole::First && first.is_none() {
+                    progress.passed.push(name);
+                }
                 Ok(run)
             }
             (Err(message), None) => {
@@ -282,7 +278,7 @@ impl Case {
             (Err(message), Some(first)) => Err(TestCaseError::fail(format!(
                 "{first}\nThat is for the first arguments that have failed, which proptest saves. \
                  With the minimal ones below: {}",
-                message.lines().next().unwrap_or_default()
+                message.lines().next().unwrap_or_default().trim_end_matches('.')
             ))),
         }
     }
@@ -300,7 +296,10 @@ impl Case {
         if is_new {
             let mut progress = self.attempt.test.progress();
             let cases = progress.required.into();
-            let runs = progress.runs.get_or_insert_with(|| CaseRuns::new(system, scenario));
+            let runs = progress
+                .runs
+                .entry(system.description().name)
+                .or_insert_with(|| CaseRuns::new(system, scenario));
             runs.add(system, scenario, &run, cases)?;
         }
         Ok(run)
@@ -309,7 +308,8 @@ impl Case {
     /// The scenario of this case, with its seed. It reuses that of an earlier case only if the two
     /// cannot differ, so that a seed gives the same run whichever cases have come before.
     fn scenario(&self, system: &dyn System) -> Result<Scenario, String> {
-        let key = system.default_scenario_digest().map(|digest| (digest, self.set.clone()));
+        let file = self.file.as_ref().map(|file| file.path.clone());
+        let key = system.default_scenario_digest().map(|digest| (file, digest, self.set.clone()));
         let test = &self.attempt.test;
         let known = key.as_ref().and_then(|key| test.progress().scenarios.get(key).cloned());
         let scenario = match known {

@@ -4,30 +4,29 @@
 //!
 //! - Usually the strategy lives as long as the test, and its drop is the end.
 //! - With `prop_flat_map`, each case has a strategy of its own. With `fork` or `timeout`, the cases
-//!   run in a process that drops nothing. Then the end is the drop of the last case, which is within
-//!   the body of the test.
+//!   run in a process that drops nothing. Then the end is the drop of the last case, which is
+//!   within the body of the test.
 //!
-//! So a test is not identified by its strategy, but by its thread and by the call of `cases`.
+//! So a test is not identified by a strategy, of which it may have many, but by its thread.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::panic::Location;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::thread;
+use std::{env, thread};
 
 use elara::scenario::Scenario;
 use elara_explore::testing::CaseRuns;
 use proptest::test_runner::TestRunner;
 
-/// The call that has created a strategy, and its scenario file.
-pub type Origin = (&'static Location<'static>, Option<String>);
+/// proptest sets this environment variable in the process that it has forked.
+const FORK_VARIABLE: &str = "_PROPTEST_FORKFILE";
 
-/// All but the description on which the scenario of a case depends: the system's
+/// All but the description on which the scenario of a case depends: its file, the system's
 /// `default_scenario_digest`, and the changes of `Case::set`.
-pub type ScenarioKey = (u64, Vec<String>);
+pub type ScenarioKey = (Option<String>, u64, Vec<String>);
 
 thread_local! {
-    static TESTS: RefCell<BTreeMap<Origin, Test>> = const { RefCell::new(BTreeMap::new()) };
+    static LATEST: RefCell<Test> = RefCell::default();
 }
 
 /// One execution of a property test.
@@ -40,10 +39,10 @@ pub struct Test(Arc<Mutex<Progress>>);
 pub struct Progress {
     /// The scenarios that are derived already. Deriving one takes runs of the nodes.
     pub scenarios: BTreeMap<ScenarioKey, Scenario>,
-    /// The runs so far, if there are any.
-    pub runs: Option<CaseRuns>,
-    /// Whether a check has passed.
-    pub has_passed: bool,
+    /// The runs so far, by the name of their system. Each system is judged by itself.
+    pub runs: BTreeMap<&'static str, CaseRuns>,
+    /// The systems with which a check has passed.
+    pub passed: Vec<&'static str>,
     /// The reason for all rejections, because proptest prints a line for each distinct one.
     pub rejection: Option<String>,
     /// The first failure of the current case.
@@ -59,7 +58,7 @@ pub struct Progress {
     case: Weak<()>,
     /// The number of values that the trees have given out.
     attempts: u64,
-    /// Whether the drop of the strategy is not the end of the test.
+    /// Whether the drop of a strategy is not the end of the test.
     ends_with_last_case: bool,
     has_ended: bool,
 }
@@ -72,32 +71,41 @@ pub struct FirstFailure {
     pub message: String,
 }
 
+impl FirstFailure {
+    fn ignored(&self) -> String {
+        format!(
+            "the test has ignored this result of `check`; pass it on with `?`:\n{}",
+            self.message
+        )
+    }
+}
+
 impl Test {
-    /// The test of this thread that draws a case from a strategy with this origin, and a token that
-    /// lives as long as that case. `None` if the runner does not tell how far the test has come.
-    pub fn begin_case(origin: &Origin, runner: &TestRunner) -> Option<(Self, Arc<()>)> {
-        let successes = successes_of(runner)?;
-        let test = TESTS.with_borrow_mut(|tests| {
-            let test = tests.entry(origin.clone()).or_default();
-            if test.progress().is_of_earlier_test(successes) {
-                *test = Self::default();
+    /// The test of this thread that draws a case, and a token that lives as long as that case.
+    ///
+    /// # Errors
+    /// Why the test cannot go on.
+    pub fn begin_case(runner: &TestRunner) -> Result<(Self, Arc<()>), String> {
+        let successes = successes_of(runner).ok_or(
+            "this version of proptest does not tell how many cases have passed, so elara cannot \
+             make the final checks of the test; use an earlier one",
+        )?;
+        let test = LATEST.with_borrow_mut(|latest| {
+            if latest.progress().is_of_earlier_test(successes) {
+                *latest = Self::default();
             }
-            test.clone()
+            latest.clone()
         });
 
         let mut progress = test.progress();
-        // While proptest shrinks a `prop_flat_map`, it draws further values for the same case.
-        let case = progress.case.upgrade().unwrap_or_else(|| {
-            let case = Arc::new(());
-            progress.case = Arc::downgrade(&case);
-            progress.failure = None;
-            progress.successes = successes;
-            progress.required = runner.config().cases;
-            progress.ends_with_last_case |= runner.config().fork();
-            case
-        });
+        // A case may have several values, and proptest draws further ones to shrink a
+        // `prop_flat_map`.
+        let case = match progress.case.upgrade() {
+            Some(case) => case,
+            None => progress.begin_case(runner, successes)?,
+        };
         drop(progress);
-        Some((test, case))
+        Ok((test, case))
     }
 
     pub fn is(&self, other: &Self) -> bool {
@@ -125,6 +133,16 @@ impl Test {
 
         // A single case that was drawn by hand is no test.
         if progress.successes > 0 || progress.is_at_last_case() {
+            // proptest takes a further value from the tree of a case that has failed.
+            if let Some(failure) = &progress.failure
+                && failure.attempt == progress.attempts
+                && !progress.has_ended
+                && !thread::panicking()
+            {
+                let message = failure.ignored();
+                progress.has_ended = true;
+                panic!("{message}");
+            }
             progress.end();
         }
         progress.has_ended = true;
@@ -132,11 +150,29 @@ impl Test {
 }
 
 impl Progress {
-    /// Whether a runner with this many `successes` has begun another test in the same place.
+    /// Whether a runner with this many `successes` has begun another test.
     fn is_of_earlier_test(&self, successes: u32) -> bool {
         let is_over =
             self.is_shrinking || successes < self.successes || (self.has_ended && successes == 0);
         is_over && self.case.strong_count() == 0
+    }
+
+    fn begin_case(&mut self, runner: &TestRunner, successes: u32) -> Result<Arc<()>, String> {
+        if let Some(failure) = self.failure.take().filter(|_| successes > self.successes) {
+            self.has_ended = true;
+            return Err(failure.ignored());
+        }
+
+        let config = runner.config();
+        self.successes = successes;
+        self.required = config.cases;
+        self.ends_with_last_case |= config.fork();
+        // The parent of a fork only draws the cases again.
+        self.has_ended |= config.fork() && env::var_os(FORK_VARIABLE).is_none();
+
+        let case = Arc::new(());
+        self.case = Arc::downgrade(&case);
+        Ok(case)
     }
 
     const fn is_at_last_case(&self) -> bool {
@@ -145,11 +181,18 @@ impl Progress {
 
     /// Judges the runs together, unless the test has failed already.
     fn end(&mut self) {
-        let has_failed = self.failure.is_some() || self.is_shrinking || thread::panicking();
-        if let Some(runs) = self.runs.as_mut().filter(|_| !has_failed && !self.has_ended) {
-            self.has_ended = true;
+        if self.has_ended || self.failure.is_some() || self.is_shrinking || thread::panicking() {
+            return;
+        }
+
+        self.has_ended = true;
+        for runs in self.runs.values_mut() {
             runs.conclude().unwrap_or_else(|message| panic!("{message}"));
         }
+        assert!(
+            !self.passed.is_empty(),
+            "Unknown: no case has called `check`, so there was no run."
+        );
     }
 }
 
@@ -163,7 +206,11 @@ pub struct Attempt {
 impl Drop for Attempt {
     fn drop(&mut self) {
         let mut progress = self.test.progress();
-        if progress.ends_with_last_case && progress.is_at_last_case() && !progress.is_rejected {
+        // A filter or an assumption may discard a value, so the only case must have been checked.
+        let is_last = progress.is_at_last_case()
+            && !progress.is_rejected
+            && (progress.successes > 0 || !progress.passed.is_empty());
+        if progress.ends_with_last_case && is_last {
             progress.end();
         }
     }

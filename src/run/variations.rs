@@ -152,7 +152,11 @@ impl VariationReport {
         } else if let Some(doubt) = &self.replay_unknown_reason {
             format!("the recorded run no longer fails, but it was not checked: {doubt}")
         } else {
-            format!("the recorded property was checked in {} of {all}", self.runs - self.unknown)
+            let property = printable_line(&self.failure.checker, QUOTED_MAX);
+            format!(
+                "the recorded property `{property}` was checked in {} of {all}",
+                self.runs - self.unknown
+            )
         };
         (self.verdict() == RunVerdict::Unknown).then_some(reason)
     }

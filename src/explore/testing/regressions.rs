@@ -98,7 +98,8 @@ pub(super) fn check_record(
         search(system, &record, failure, &run, &|| false, &mut |_| {}).map_err(cannot_run)?;
     let mut lines = found.report.lines();
     if found.report.verdict() == RunVerdict::Ok {
-        tell(format!("{file}: {}", lines.join(" ")));
+        let cluster = if purpose == Purpose::Regression { "" } else { ", on this cluster" };
+        tell(format!("{file}{cluster}: {}", lines.join(" ")));
         return Ok(run);
     }
 

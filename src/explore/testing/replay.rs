@@ -119,8 +119,9 @@ fn check_seed(
 
     if digest.is_none() {
         let text = format!(
-            "seed {seed} passes; but after any change of the code it is another run, so this shows \
-             no fix; for that, replay the saved file with {RECORD_VARIABLE}"
+            "{SEED_VARIABLE} is set, so only seed {seed} has run. It passes; but after any change of \
+             the code it is another run, so this shows no fix; for that, replay the saved file with \
+             {RECORD_VARIABLE}"
         );
         print_notice(name, &text);
     } else if role == CaseRole::First {
@@ -128,7 +129,10 @@ fn check_seed(
         let from = seed.checked_add(count).map_or(1, |_| seed + 1);
         let seeds = Seeds { from, to: from + (count - 1) };
         check_part(&search_until_failure(system, scenario, seeds, &|| None)?)?;
-        print_notice(name, &format!("seed {seed} passes, and so do {count} others"));
+        print_notice(
+            name,
+            &format!("seed {seed} passes on this cluster, and so do {count} others"),
+        );
     }
     Ok(run)
 }

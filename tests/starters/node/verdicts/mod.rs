@@ -17,7 +17,8 @@ use proptest::test_runner::{Config, RngSeed};
 /// The message with which a test fails, if it does.
 fn outcome_of(test: impl FnOnce()) -> Option<String> {
     let panic = catch_unwind(AssertUnwindSafe(test)).err()?;
-    Some(*panic.downcast::<String>().expect("the message is text"))
+    let literal = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
+    Some(literal.unwrap_or_else(|| *panic.downcast().expect("the message is text")))
 }
 
 #[track_caller]

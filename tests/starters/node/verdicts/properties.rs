@@ -83,6 +83,45 @@ fn the_final_checks_see_the_runs_of_all_cases() {
 }
 
 #[test]
+fn the_arms_of_a_choice_are_judged_together_and_systems_apart() {
+    let arms = prop_oneof![(Just(true), cases()), (Just(false), cases())];
+    run(config(12), &arms, |(goal, case)| case.check(&with_goal(goal)).map(drop));
+    drop(arms);
+
+    let other = counters("other", |_, _| {}).sometimes("goal", |_| false);
+    let failure = outcome_of(|| {
+        run(config(4), &cases(), |case| {
+            case.check(&with_goal(true)).and(case.check(&other)).map(drop)
+        });
+    });
+    assert_says(&failure.expect("the test fails"), UNREACHED);
+}
+
+#[test]
+fn a_test_that_checks_no_case_or_ignores_a_failure_does_not_pass() {
+    let flat_mapped = || any::<u8>().prop_flat_map(|_| cases());
+    for failure in [
+        outcome_of(|| run(config(4), &cases(), |_| Ok(()))),
+        outcome_of(|| run(config(4), &flat_mapped(), |_| Ok(()))),
+    ] {
+        assert_says(&failure.expect("the test fails"), "no case has called `check`");
+    }
+
+    let broken = counters("ignored", |_, _| {}).always("false", |_| false);
+    let ignore = |case: Case| {
+        _ = case.check(&broken);
+        Ok(())
+    };
+    for failure in [
+        outcome_of(|| run(config(1), &cases(), ignore)),
+        outcome_of(|| run(config(4), &cases(), ignore)),
+        outcome_of(|| run(config(4), &flat_mapped(), ignore)),
+    ] {
+        assert_says(&failure.expect("the test fails"), "has ignored this result of `check`");
+    }
+}
+
+#[test]
 fn a_forked_test_gets_the_final_checks() {
     if let Some(role) = role() {
         let test_name = Some(concat!(module_path!(), "::a_forked_test_gets_the_final_checks"));

@@ -115,3 +115,18 @@ fn a_failure_without_faults_and_actions_is_shrunk_and_replayed_like_any_other() 
     assert_says(&message, "\ncounterexample: ");
     assert_eq!(variables(&message, "the original run: ")[0], ("ELARA_SEED", "0"));
 }
+
+#[test]
+fn the_name_of_a_thread_is_not_taken_for_that_of_the_test() {
+    let test = || {
+        support::failure_of(|| {
+            counters("threaded", |_, _| {}).always("false", |_| false).expect_ok(1..=1)
+        })
+    };
+    for builder in [thread::Builder::new().name("worker".to_owned()), thread::Builder::new()] {
+        let message = builder.spawn(test).expect("it starts").join().expect("it returns");
+        assert!(!message.contains("worker"), "{message}");
+        assert_says(&message, " cargo test -p tickets --test own-program ");
+        assert_says(&message, "add the name of this one before `--`");
+    }
+}
