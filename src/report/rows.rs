@@ -94,8 +94,8 @@ fn cell(value: &Value) -> String {
     }
 }
 
-/// Puts an apostrophe before a text that a spreadsheet would evaluate as a formula, such as the name
-/// `=1+1` or the setting `-5s`. A negative number stays a number.
+/// Puts an apostrophe before a text that a spreadsheet would evaluate as a formula, such as the
+/// name `=1+1` or the setting `-5s`. A negative number stays a number.
 fn without_formula(cell: String) -> String {
     let is_formula = cell.trim_start().starts_with(['=', '+', '-', '@']);
     if is_formula && cell.parse::<Number>().is_err() { format!("'{cell}") } else { cell }

@@ -138,8 +138,8 @@ pub fn check_replaceable(target: &Path) -> io::Result<()> {
     create_replacement(target).and_then(|(temporary, _)| fs::remove_file(temporary))
 }
 
-/// Creates an empty file that is to replace `target`, with its mode and its owner. It is in the same
-/// folder, because a rename cannot cross file systems.
+/// Creates an empty file that is to replace `target`, with its mode and its owner. It is in the
+/// same folder, because a rename cannot cross file systems.
 fn create_replacement(target: &Path) -> io::Result<(PathBuf, File)> {
     let old = target.metadata().ok();
     let mut options = OpenOptions::new();
