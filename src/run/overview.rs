@@ -307,6 +307,9 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     Overview {
         annotations: Annotations { lesson: lesson(context), ..context.annotations.clone() },
         branches: branch_periods(context, outcome),
+        action_request: (scenario.workload.script.iter().flatten())
+            .rfind(|entry| entry.to.is_some() && context.annotations.branches.contains(&entry.at))
+            .cloned(),
         about: scenario.about.clone(),
         answer_within: scenario.service_level.map(|level| level.within),
         disk_capacity: scenario.disk.capacity,

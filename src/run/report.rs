@@ -23,6 +23,7 @@ use elara_checkers::metrics::Metrics;
 use elara_checkers::{CheckerOptions, FigureValue, Property, Severity, Violation};
 use elara_scenario::expectations::FailureId;
 use elara_scenario::{Annotations, Scenario, ScenarioFile};
+use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::outcome::{
     BoundRole, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, NodeSnapshot, OperationCounts,
     PendingTimer, PlayedSchedule, RunPhase, TimelineStep,
@@ -596,6 +597,8 @@ pub struct Overview {
     /// For each action in the playground, the time from it to the next one or to the recovery
     /// phase.
     pub branches: Vec<Range<Instant>>,
+    /// The latest of these actions that is a request.
+    pub action_request: Option<ScriptedOperation>,
     /// The checkers that could not decide.
     pub undecided: Vec<&'static str>,
     /// The built-in checkers that the system does not declare. Most are about other kinds of
