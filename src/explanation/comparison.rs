@@ -9,6 +9,7 @@ use elara_checkers::Severity;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 
+use crate::listing::{list_passed_steps, timed};
 use crate::render::Renderer;
 use crate::selection::Selection;
 use crate::{Explanation, Relevance, describe_ablations, step};
@@ -76,15 +77,31 @@ fn with_shared_events(
 ) -> Explanation {
     let words = &run.words();
     let mut selection = Selection::until(run, words, explanation.at);
-    let is_new =
-        |event: &&Event| explanation.steps.iter().all(|step| !step.events.contains(&event.number));
+    // A step of a list stands for all events up to its last one.
+    let is_new = |event: &&Event| {
+        let mut steps = explanation.steps.iter().flat_map(|step| step.folded.iter().chain([step]));
+        steps.all(|step| event.number > step.last_event && !step.events.contains(&event.number))
+    };
     let shared =
         shown_events(other_run, other).into_iter().filter_map(|event| same_event_in(event, run));
     selection.pick(shared.filter(is_new), Relevance::Nearby);
 
     let renderer = Renderer::new(run, words, other.at);
     let mut explanation = explanation.clone();
-    explanation.steps.extend(step::of_selection(&selection, &renderer));
+    let mut added = step::of_selection(&selection, &renderer);
+
+    // If the other run shows the effects of an input, this one must too.
+    let steps = explanation.steps.iter().chain(&added);
+    let shown = steps.flat_map(|step| step.events.iter().copied()).collect();
+    for step in added.iter_mut().filter(|_| other.lists_inputs) {
+        if let Some(input) = step.events.first().and_then(|number| run.recording.event(*number))
+            && matches!(input.fact, Fact::Delivered { .. } | Fact::TimerFired { .. })
+        {
+            step.effects = timed::effects(input, &shown, &renderer);
+        }
+    }
+
+    explanation.steps.extend(added);
     step::sort(&mut explanation.steps);
     explanation
 }
@@ -148,9 +165,13 @@ fn without_violation(
         selection.events.retain(|_, (event, _)| same_event_in(event, other).is_none());
     }
 
-    let renderer = Renderer::new(run, words, end);
+    let versioned = failed.map_or(&[][..], |(_, explanation)| &explanation.versioned);
+    let renderer = Renderer { versioned, ..Renderer::new(run, words, end) };
     let mut steps = step::of_selection(&selection, &renderer);
     steps.retain(|step| !step.is_wrong());
+    if let Some(played) = run.overview.played.steps.as_ref().filter(|_| failed.is_some()) {
+        steps = list_passed_steps(played, steps, &selection, &renderer);
+    }
     let at = steps.last().map_or(end, |last| last.at.max(end));
     Explanation { at, off: describe_ablations(scenario, run), steps, ..Explanation::default() }
 }

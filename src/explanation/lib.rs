@@ -35,7 +35,7 @@ use elara_checkers::{Evidence, Observation, Severity};
 use elara_run::broken_rules;
 use elara_run::report::{RunReport, ViolationReport};
 use elara_scenario::Scenario;
-use elara_workloads::proof::{TracedHistory, prove};
+use elara_workloads::proof::{TracedHistory, prove, transaction_number};
 
 pub use crate::comparison::side_by_side;
 use crate::render::Renderer;
@@ -69,6 +69,10 @@ pub struct Explanation {
     pub contradicting: Option<(u64, u64)>,
     /// The checker's reasons why the transactions of the steps have no order, in a sentence.
     pub dependencies: Option<String>,
+    /// The transactions that these reasons name, each with the number in its name, as in `T1`.
+    pub transactions: Vec<(RequestId, u64)>,
+    /// The requests whose answers the steps show with their versions.
+    pub versioned: Vec<RequestId>,
     /// The number of earlier faults that have no step.
     pub other_faults: usize,
     /// Whether the steps list the inputs of nodes, such as their messages and timers.
@@ -149,7 +153,11 @@ impl Explanation {
             steps: step::of_selection(&selection, &renderer),
             missed: proof.missed.map(|update| update.invoked.request),
             contradicting: update_and_answer.or(found.contradiction),
+            versioned: renderer.versioned.to_vec(),
             dependencies: proof.dependencies.clone(),
+            transactions: (transactions.iter())
+                .map(|named| (named.invoked.request, transaction_number(transactions, named)))
+                .collect(),
             other_faults: selection.other_faults,
             lists_inputs: run.overview.played.steps.is_some() || scenario.has_own_nodes(),
             other_inputs: 0,

@@ -11,7 +11,7 @@
 //! violation that a checker reports, and its *decisive event* is the one that the checker blames.
 
 mod folding;
-mod timed;
+pub(crate) mod timed;
 
 use elara_base::claim::{Claim, Role};
 use elara_base::history::Phase;
@@ -56,8 +56,7 @@ pub(crate) fn list_inputs(
     let mut has_timed_part = true;
 
     if let Some(played) = &renderer.run.overview.played.steps {
-        let trace = renderer.words.index().events();
-        let recovery = trace.iter().find(|event| event.fact == Fact::PhaseBegan(Stage::Recovery));
+        let recovery = recovery_phase(renderer);
         end = recovery.map_or(u64::MAX, |event| event.number);
         let listing = Listing { steps: played, end, selection, renderer };
         steps = folding::fold_routine_steps(&listing, &selected);
@@ -101,6 +100,29 @@ pub(crate) fn list_inputs(
 
     steps.extend(later.steps);
     ListedSteps { steps, ..later }
+}
+
+/// Lists the steps of a stepped run without a violation, and then the `selected` steps that end
+/// after the list.
+pub(crate) fn list_passed_steps(
+    played: &[PlayedStep],
+    mut selected: Vec<ExplanationStep>,
+    selection: &Selection<'_>,
+    renderer: &Renderer<'_>,
+) -> Vec<ExplanationStep> {
+    let end = recovery_phase(renderer).map_or(u64::MAX, |event| event.number);
+    let listing = Listing { steps: played, end, selection, renderer };
+    let mut steps = folding::fold_routine_steps(&listing, &selected);
+
+    selected.retain(|step| step.events.iter().any(|event| *event > end));
+    steps.extend(selected);
+    steps
+}
+
+/// The event with which the recovery phase begins, and a list of steps ends.
+fn recovery_phase<'a>(renderer: &Renderer<'a>) -> Option<&'a Event> {
+    let trace = renderer.words.index().events();
+    trace.iter().find(|event| event.fact == Fact::PhaseBegan(Stage::Recovery))
 }
 
 /// Adds the panic of a handler, or of deferred work, to the effects of the step in which it

@@ -260,23 +260,30 @@ fn step(
         *end = format!("{end} (and {count} more {like_it} until {until})");
     }
 
-    let mut effects = Vec::new();
-    if let Some(node) = input.node
-        && !renderer.is_lost_message(input)
-    {
-        let later = renderer.words.index().after(input.number).iter().take(EFFECT_EVENTS_MAX);
-        let caused = later
-            .filter(|event| event.cause == input.number && event.node == Some(node))
-            .filter(|event| !shown.contains(&event.number));
-        let changes = renderer.state_changes(node, input.number..input.number + 1);
-        effects = describe_effects(changes, caused, renderer);
-    }
-
     ExplanationStep {
         node: input.node,
         events: vec![input.number],
-        effects,
+        effects: effects(input, shown, renderer),
         repeats: repetitions > 0,
         ..ExplanationStep::new(input.at, StepSource::Event, sentence)
     }
+}
+
+/// The changes and the events that an input has caused, without the events that are `shown`
+/// elsewhere.
+pub(crate) fn effects(
+    input: &Event,
+    shown: &SortedSet<u64>,
+    renderer: &Renderer<'_>,
+) -> Vec<String> {
+    let Some(node) = input.node.filter(|_| !renderer.is_lost_message(input)) else {
+        return Vec::new();
+    };
+
+    let later = renderer.words.index().after(input.number).iter().take(EFFECT_EVENTS_MAX);
+    let caused = later
+        .filter(|event| event.cause == input.number && event.node == Some(node))
+        .filter(|event| !shown.contains(&event.number));
+    let changes = renderer.state_changes(node, input.number..input.number + 1);
+    describe_effects(changes, caused, renderer)
 }
