@@ -43,7 +43,7 @@ use elara_base::words::Words;
 use elara_run::report::{RunReport, RunVerdict};
 use serde::Serialize;
 
-use crate::animation::cluster::{Cluster, Place};
+use crate::animation::cluster::{Cluster, LinkMark, Place};
 use crate::animation::flights::Flight;
 use crate::animation::narration::Narration;
 pub use crate::animation::pace::AnimationFrame;
@@ -74,6 +74,8 @@ pub struct Animation {
     faults: Vec<(u32, u32, &'static str)>,
     /// The positions of nodes and clients in the first panel.
     places: Vec<Place>,
+    /// The positions of the links' marks in that panel.
+    link_marks: Vec<LinkMark>,
     /// A sample of the messages, in the order of their departures.
     flights: Vec<Flight>,
     /// The changes of the nodes' states. In place of an event, each has the position of its frame.
@@ -304,6 +306,7 @@ impl Animation {
             dead_links: dead_links(run),
             captions,
             is_lesson,
+            link_marks: cluster::link_marks(&places),
             places,
             frames,
         }

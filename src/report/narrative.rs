@@ -37,6 +37,10 @@ pub(crate) enum Topic {
     Elections,
     /// The opinions of failure detectors.
     Members,
+    /// Nodes that have read their log after a restart.
+    Replays,
+    /// Nodes that have got the entries which they had missed while they were down.
+    CatchUps,
     /// Single operations.
     Clients,
     /// Violations.

@@ -496,13 +496,16 @@ impl Branch<'_> {
     }
 
     /// The operations of the run and of its script, sorted by their distance in time from the
-    /// action.
+    /// action. Those of earlier actions come first, so that a read gets the key of such a write.
     fn nearest_operations(&self) -> Vec<Operation> {
         let trace = &self.run.recording.trace;
         let mut script = script_from_trace(trace, self.client_count(), self.run.final_reads_from());
         let workload = &self.scenario.workload;
         script.extend(workload.script.iter().flatten().map(|entry| workload.resolved(entry)));
-        script.sort_by_key(|entry| entry.at.as_nanos().abs_diff(self.at.as_nanos()));
+        script.sort_by_key(|entry| {
+            let is_action = entry.at <= self.at && self.annotations.branches.contains(&entry.at);
+            (!is_action, entry.at.as_nanos().abs_diff(self.at.as_nanos()))
+        });
         script.into_iter().map(|entry| entry.operation).collect()
     }
 

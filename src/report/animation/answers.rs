@@ -6,7 +6,7 @@
 
 use elara_base::book::StateView;
 use elara_base::claim::Claim;
-use elara_base::history::{Phase, functions};
+use elara_base::history::Phase;
 use elara_base::primitives::time::nanos;
 use elara_base::trace::index::TracedOperation;
 use elara_base::trace::{Event, Fact};
@@ -209,9 +209,7 @@ impl<'a> Answers<'a> {
         group: usize,
     ) -> impl Iterator<Item = &'a TracedOperation<'a>> + use<'a, 'c> {
         let of_group = calls.iter().filter(move |(call_group, _)| *call_group == group);
-        of_group
-            .map(|(_, call)| *call)
-            .filter(|call| !functions::is_read(&call.invoked.operation.function))
+        of_group.map(|(_, call)| *call).filter(|call| !call.invoked.operation.is_read())
     }
 
     /// Draws the writes of a group of clients as a stacked bar: acknowledged, lost, unsuccessful.

@@ -4,6 +4,8 @@
 //! A *lane* is the index of a node or a client in the scene, nodes first. A *strip* is the low form
 //! of this panel.
 
+use std::cmp::Reverse;
+
 use elara_base::book::StateView;
 use elara_base::claim::{Claim, Role};
 use elara_base::history::Phase;
@@ -21,6 +23,11 @@ const HEIGHT: i32 = 196;
 const MIDDLE: i32 = TITLE_HEIGHT + HEIGHT / 2 - 6;
 const NODE_HALF_WIDTH: i32 = 27;
 const NODE_HALF_HEIGHT: i32 = 12;
+/// The button of a node reaches this far beyond its box.
+const NODE_MARGIN: i32 = 5;
+/// The marks of links keep this distance if they can, so that a click on one hits no other.
+const MARK_DISTANCE: i32 = 18;
+const MARK_ROUNDS: usize = 4;
 /// The numbers of nodes, and of clients on each side, that have room.
 pub(super) const NODES_MAX: usize = 10;
 const CLIENTS_MAX: usize = 4;
@@ -139,9 +146,64 @@ fn on_ring(number: i32, count: i32) -> (i32, i32) {
     (226 + radius_x * sine(angle) / 1_000, MIDDLE + 6 - radius_y * sine(angle + 90) / 1_000)
 }
 
+/// The point of a link that has its button, and its cross while it is cut.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct LinkMark {
+    /// The lanes of the two nodes.
+    ends: [usize; 2],
+    x: i32,
+    y: i32,
+}
+
+/// The marks of all links between nodes. A mark is in the middle of its link, unless another mark
+/// or a node is there, as where links cross.
+pub(super) fn link_marks(places: &[Place]) -> Vec<LinkMark> {
+    let nodes: Vec<&Place> = places.iter().filter(|place| place.is_node).collect();
+    let mut links = Vec::new();
+    for (number, one) in nodes.iter().enumerate() {
+        links.extend(nodes[number + 1..].iter().map(|other| [*one, *other]));
+    }
+
+    let mark_at = |[one, other]: [&Place; 2], percent: i32| LinkMark {
+        ends: [one.lane, other.lane],
+        x: (one.x * (100 - percent) + other.x * percent) / 100,
+        y: (one.y * (100 - percent) + other.y * percent) / 100,
+    };
+    // The square of the distance to the nearest other mark, as far as it matters.
+    let room = |mark: LinkMark, marks: &[LinkMark]| {
+        let is_on = |node: &&Place| {
+            (node.x - mark.x).abs() <= NODE_HALF_WIDTH + NODE_MARGIN
+                && (node.y - mark.y).abs() <= NODE_HALF_HEIGHT + NODE_MARGIN
+        };
+        let others = marks.iter().filter(|other| other.ends != mark.ends);
+        let squares = others.map(|other| (other.x - mark.x).pow(2) + (other.y - mark.y).pow(2));
+        if nodes.iter().any(is_on) { 0 } else { squares.fold(MARK_DISTANCE.pow(2), Ord::min) }
+    };
+
+    let mut marks: Vec<LinkMark> = links.iter().map(|link| mark_at(*link, 50)).collect();
+    let crowded: Vec<usize> = (0..marks.len())
+        .filter(|position| room(marks[*position], &marks) < MARK_DISTANCE.pow(2))
+        .collect();
+    // A mark on a crossing would seem to belong to both links, so the middle stays taken.
+    marks.extend(
+        crowded.iter().map(|at| LinkMark { ends: [0, 0], ..marks[*at] }).collect::<Vec<_>>(),
+    );
+
+    // One mark makes room for another, so each of them moves several times.
+    for &position in crowded.iter().cycle().take(MARK_ROUNDS * crowded.len()) {
+        let offsets = (0..=40).flat_map(|offset| [offset, -offset]);
+        let candidates = offsets.map(|offset| mark_at(links[position], 50 + offset));
+        let best = candidates.min_by_key(|mark| Reverse(room(*mark, &marks)));
+        marks[position] = best.expect("there are candidates");
+    }
+    marks.truncate(links.len());
+    marks
+}
+
 pub(super) struct Cluster<'a> {
     script: &'a Script<'a>,
     places: Vec<Place>,
+    link_marks: Vec<LinkMark>,
     /// Elections are hidden if the animation is about a higher layer, such as keys or clocks.
     shows_roles: bool,
     /// The class for the state of each client's latest operation.
@@ -153,9 +215,11 @@ impl<'a> Cluster<'a> {
         let is_above = |view: &StateView| {
             matches!(view, StateView::Keys | StateView::Owners | StateView::Clocks)
         };
+        let places = places(script);
         Self {
             script,
-            places: places(script),
+            link_marks: link_marks(&places),
+            places,
             shows_roles: !views.iter().any(is_above),
             clients: SortedMap::new(),
         }
@@ -192,17 +256,17 @@ impl<'a> Cluster<'a> {
 
     fn draw_links(&self, canvas: &mut Canvas, now: u64) {
         let severed = self.script.run.overview.health.severed(Instant::from_nanos(now));
+        let mut marks = self.link_marks.iter();
         for (number, one) in self.nodes().enumerate() {
-            for other in self.nodes().skip(number + 1) {
+            for (other, mark) in self.nodes().skip(number + 1).zip(&mut marks) {
                 let line = format!("M{} {}L{} {}", one.x, one.y, other.x, other.y);
                 let [from, to] = [one, other].map(|place| Endpoint(place.lane as u32));
                 if severed.is_some_and(|links| links.separates(from, to)) {
                     let title = format!("the link between {} and {} is cut", one.name, other.name);
                     canvas.path(&line, "wall gap", &title);
 
-                    // A cross in the middle of the link.
-                    let x = i32::midpoint(one.x, other.x) - 5;
-                    let y = i32::midpoint(one.y, other.y) - 5;
+                    let x = mark.x - 5;
+                    let y = mark.y - 5;
                     canvas.path(&format!("M{x} {y}l10 10m0 -10l-10 10"), "wall thick", "");
                 } else {
                     canvas.path(&line, "grid", "");
@@ -348,5 +412,31 @@ impl Painter for Cluster<'_> {
 
         let bottom = TITLE_HEIGHT + self.height() - 1;
         canvas.fitted((WIDTH / 2, bottom), "small dim", &notes.join("; "), WIDTH - 16);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_link_of_a_ring_has_its_own_mark() {
+        for count in 2..=NODES_MAX {
+            let place = |lane: usize| {
+                let (x, y) = on_ring(lane as i32, count as i32);
+                Place { lane, name: String::new(), is_node: true, region: None, x, y }
+            };
+            let marks = link_marks(&(0..count).map(place).collect::<Vec<_>>());
+            assert_eq!(marks.len(), count * (count - 1) / 2);
+
+            // Beyond seven nodes the marks are closer, and the page makes their buttons smaller.
+            let least = if count <= 7 { MARK_DISTANCE } else { 8 };
+            for (position, one) in marks.iter().enumerate() {
+                for other in &marks[position + 1..] {
+                    let square = (one.x - other.x).pow(2) + (one.y - other.y).pow(2);
+                    assert!(square >= least.pow(2), "{count} nodes: {one:?} and {other:?}");
+                }
+            }
+        }
     }
 }

@@ -2,14 +2,18 @@
 //!
 //! An *action* is a click of the user, such as a fault or a request. `Overview::branches` has the
 //! period of each action, and only the last one is described.
+//!
+//! The cluster changes while the animation goes on. So a sentence about a request has the facts of
+//! the time of that request, and any other sentence has those of the last frame.
 
 use elara_base::claim::Claim;
+use elara_base::history::Phase;
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Endpoint;
 use elara_base::trace::index::TracedOperation;
-use elara_base::words::join_list;
+use elara_base::words::{join_list, operations};
 use elara_run::report::Overview;
 
 use crate::animation::Script;
@@ -17,37 +21,85 @@ use crate::animation::Script;
 /// The pattern with which a write needs a majority.
 const MAJORITY_QUORUM: &str = "majority-quorum";
 
-/// The sentences, without full stops; none if the run has no action.
+/// The sentences of the last frame, without full stops; none if the run has no action.
 pub(super) fn sentences(script: &Script<'_>) -> Vec<String> {
     let overview = &script.run.overview;
-    let Some(action) = overview.branches.last() else { return Vec::new() };
-    // The last moment before the faults are healed.
-    let at = Instant::from_nanos(action.end.as_nanos().saturating_sub(1));
-    let cluster = Connectivity { overview, at };
+    if overview.branches.is_empty() {
+        return Vec::new();
+    }
 
-    let request = script.words.index().operations().iter().find(|operation| {
-        let is_of_client = operation.invoked.client.index() < overview.clients.len();
-        is_of_client && (action.start..at).contains(&operation.begin.at)
-    });
-    let mut sentences = Vec::from_iter(request.map(|request| outcome(script, request, at)));
+    if let Some(request) = request(script) {
+        let mut sentences = vec![outcome(script, request)];
+        sentences.extend(circumstances(script, request));
+        return sentences;
+    }
+
+    let cluster = Connectivity { overview, at: script.end };
     if needs_majority(script) {
-        sentences.push(cluster.majority(script));
-    } else {
-        sentences.extend(cluster.absent_nodes());
+        return vec![cluster.majority(script)];
     }
-
-    if request.is_none() && !needs_majority(script) {
-        sentences.push("Send a read or a write to see what a client gets".to_owned());
-    }
-    sentences
+    let absent =
+        cluster.absent_nodes().map(|names| format!("The cluster has to do without {names}"));
+    absent.into_iter().chain(["Send a read or a write to see what a client gets".into()]).collect()
 }
 
-/// A sentence that says whether the request has succeeded by `at`.
-fn outcome(script: &Script<'_>, request: &TracedOperation<'_>, at: Instant) -> String {
-    let has_succeeded = request.succeeded().is_some_and(|end| end.at <= at);
+/// The user's latest request, unless it was over before the last action. The scenario's own
+/// operations are not the user's.
+pub(super) fn request<'a>(script: &'a Script<'_>) -> Option<&'a TracedOperation<'a>> {
+    let overview = &script.run.overview;
+    let action = overview.branches.last()?;
+    let wanted = overview.action_request.as_ref()?;
+
+    // The client may first have to end an earlier operation.
+    let request = script.words.index().operations().iter().find(|operation| {
+        (wanted.at..action.end).contains(&operation.begin.at)
+            && operation.invoked.client == ClientId(wanted.client)
+            && operation.invoked.operation == wanted.operation
+    })?;
+    request.ended().is_none_or(|end| end.at >= action.start).then_some(request)
+}
+
+/// A sentence that says what the client knows about a request in the last frame.
+fn outcome(script: &Script<'_>, request: &TracedOperation<'_>) -> String {
+    let invoked = &request.invoked.operation;
+    let outcome = match request.ended().filter(|end| end.at <= script.end) {
+        Some(end) if end.phase == Phase::Ok => match operations::answer(invoked, &end.operation) {
+            Some(answer) => format!("was answered with {answer}"),
+            None => "succeeded".to_owned(),
+        },
+        Some(end) if end.phase == Phase::Fail => format!("failed ({})", end.reason),
+        Some(_) if invoked.is_read() => "got no result".to_owned(),
+        Some(_) => {
+            "has an unknown outcome: it may have taken effect, or may do so later".to_owned()
+        }
+        None => "has no answer yet, so its outcome is unknown".to_owned(),
+    };
+
     let client = script.words.client(request.invoked.client);
-    let outcome = if has_succeeded { "succeeds" } else { "does not succeed" };
-    format!("The {} of {client} {outcome}", request.invoked.operation.function)
+    format!("Your request, {client}'s {}, {outcome}", operations::noun(invoked))
+}
+
+/// A sentence about the cluster at the time of a request, if that explains its outcome.
+fn circumstances(script: &Script<'_>, request: &TracedOperation<'_>) -> Option<String> {
+    let overview = &script.run.overview;
+    let success = request.succeeded().filter(|end| end.at <= script.end);
+    let (when, at) = match success {
+        Some(end) => ("At the answer", end.at),
+        None => ("When it was sent", request.begin.at),
+    };
+    let cluster = Connectivity { overview, at };
+    if !needs_majority(script) {
+        return Some(format!("{when}, the cluster had to do without {}", cluster.absent_nodes()?));
+    }
+
+    // A request can fail in spite of a majority, as during an election. Some reads need none.
+    let size = overview.cluster.size();
+    let own = cluster.side_of(request.invoked.client);
+    let has_majority = own > size / 2;
+    let majority = if has_majority { "a majority" } else { "no majority" };
+    let client = script.words.client(request.invoked.client);
+    (has_majority == success.is_some())
+        .then(|| format!("{when}, the side of {client} had {own} of {size} nodes: {majority}"))
 }
 
 /// Whether all nodes are replicas of one log, which commits with a majority of them.
@@ -95,6 +147,12 @@ impl Connectivity<'_> {
         candidates.map(|leader| self.reached_by(leader.into()).count()).max().unwrap_or(0)
     }
 
+    /// The best quorum of the nodes that a client reaches.
+    fn side_of(&self, client: ClientId) -> usize {
+        // Among the endpoints, the clients follow the nodes.
+        self.replicas(self.reached_by(Endpoint(self.overview.cluster.size() as u32 + client.0)))
+    }
+
     /// A sentence that says whether writes can commit: nowhere, not on some client's side, or
     /// everywhere.
     fn majority(&self, script: &Script<'_>) -> String {
@@ -107,11 +165,10 @@ impl Connectivity<'_> {
             );
         }
 
-        for client in 0..self.overview.clients.len() as u32 {
-            // Among the endpoints, the clients follow the nodes.
-            let own = self.replicas(self.reached_by(Endpoint(size as u32 + client)));
+        for client in (0..self.overview.clients.len() as u32).map(ClientId) {
+            let own = self.side_of(client);
             if own <= size / 2 {
-                let client = script.words.client(ClientId(client));
+                let client = script.words.client(client);
                 return format!(
                     "The side of {client} has {own} of {size} nodes: no majority, so no write \
                      commits there"
@@ -121,9 +178,10 @@ impl Connectivity<'_> {
         format!("With {most} of {size} nodes there is a majority, which is enough to commit")
     }
 
+    /// The names of the nodes that are down or paused, if there are any.
     fn absent_nodes(&self) -> Option<String> {
         let absent = self.overview.cluster.nodes().filter(|&node| !self.runs(node));
         let names: Vec<String> = absent.map(|node| self.overview.name(node)).collect();
-        (!names.is_empty()).then(|| format!("The cluster has to do without {}", join_list(names)))
+        (!names.is_empty()).then(|| join_list(names))
     }
 }

@@ -12,7 +12,8 @@ mod claimed;
 use elara_base::book::StateView;
 use elara_base::claim::Claim;
 use elara_base::claim::agreement::Agreement;
-use elara_base::history::Value;
+use elara_base::history::functions::ITEMS;
+use elara_base::history::{Operation, Value};
 use elara_base::primitives::ids::{GroupId, NodeId, RequestId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
@@ -86,6 +87,9 @@ pub(super) fn dated_harms(
         return harms;
     }
 
+    let has_carts =
+        index.operations().iter().any(|call| *call.invoked.operation.function == *ITEMS);
+
     // Replay the logs to find when each entry was last dropped.
     let mut logs = SortedMap::<NodeId, Log>::new();
     let mut drops = SortedMap::new();
@@ -107,9 +111,30 @@ pub(super) fn dated_harms(
                 .and_then(elara_base::trace::index::TracedOperation::ended);
             let acknowledged = end.map_or(0, |end| end.at.as_nanos());
             *since = acknowledged.max(dropped);
+        } else if *harm == Harm::Lost
+            && has_carts
+            && let Some(missed) = missed_since(index, *request)
+        {
+            *since = missed.as_nanos().min(*since);
         }
     }
     harms
+}
+
+/// For an item that was added to a cart: the end of the first read from which on no read has it.
+/// The checker waits much longer, until the replicas have had time to agree.
+fn missed_since(index: &TraceIndex<'_>, request: RequestId) -> Option<Instant> {
+    let add = index.operation(request)?;
+    let acknowledged = add.succeeded()?.at;
+    let Operation { key, value: item, .. } = &add.invoked.operation;
+
+    let mut reads = index.operations_on(key, u64::MAX);
+    reads.retain(|read| *read.invoked.operation.function == *ITEMS && read.begin.at > acknowledged);
+    let mut answers: Vec<_> = reads.iter().filter_map(|read| read.succeeded()).collect();
+    answers.sort_by_key(|answer| answer.at);
+
+    let last_with = answers.iter().rposition(|end| end.operation.value.elements().contains(item));
+    answers.get(last_with.map_or(0, |position| position + 1)).map(|answer| answer.at)
 }
 
 /// The number of entries at the start of the logs that a lesson does not draw: the no-ops and the

@@ -12,8 +12,8 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_run::report::RunVerdict;
 
-use crate::animation::Script;
 use crate::animation::pace::{Moment, TimedCaption, moment};
+use crate::animation::{Script, consequence};
 use crate::narrative::{self, Topic};
 
 /// The topics of an animation without an explanation, and those after an action.
@@ -24,6 +24,8 @@ const ACTION_TOPICS: &[Topic] = &[
     Topic::Leaders,
     Topic::Elections,
     Topic::Members,
+    Topic::Replays,
+    Topic::CatchUps,
     Topic::Clients,
 ];
 
@@ -69,6 +71,14 @@ impl Narration {
             captions.extend(notable(script, span.clone(), ACTION_TOPICS));
             let last = captions.last().map_or(span.start, |last| last.moment.1.max(span.start));
             end = (last + LEAD_OUT_NS).min(span.end.saturating_sub(1));
+        }
+
+        // The last caption is about the user's request, so the animation waits for its end.
+        if let Some(request) = consequence::request(script)
+            && let Some(branch) = script.run.overview.branches.last()
+        {
+            let answer = request.ended().map_or(Instant::MAX, |end| end.at);
+            end = end.max(answer.as_nanos().min(branch.end.as_nanos().saturating_sub(1)));
         }
 
         // Some harm shows only when the recovery phase has healed the faults.

@@ -3,8 +3,8 @@
 use elara_base::claim::membership::Membership;
 use elara_base::claim::ownership::Ownership;
 use elara_base::claim::{Claim, Role, RoleEvent};
-use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, LinkSet, LossReason};
 use elara_base::words::{Words, join_list};
@@ -32,7 +32,51 @@ pub(super) fn of(
         let cut_after = is_start.then_some(event.number);
         events.push(NotableEvent { at: event.at, topic, text, cut_after });
     }
+
+    events.extend(recoveries(run, words).filter(|event| is_wanted(event.at, event.topic)));
     events
+}
+
+/// The replay of the log after each restart, and the moment at which the node has caught up, if
+/// others have committed entries that its log lacked.
+fn recoveries<'a>(
+    run: &'a RunReport,
+    words: &'a Words<'_>,
+) -> impl Iterator<Item = NotableEvent> + 'a {
+    // The highest committed index of each group, and the index that each late replica must reach.
+    let mut committed = SortedMap::new();
+    let mut behind = SortedMap::new();
+
+    run.recording.trace.iter().filter_map(move |event| {
+        let (node, claim) = event.claim()?;
+        let (topic, clause) = match *claim {
+            Claim::Recovered { last, .. } if words.index().follows_restart(event) => {
+                behind.remove(&(node, event.group));
+                if let Some(&goal) = committed.get(&event.group).filter(|goal| **goal > last) {
+                    behind.insert((node, event.group), goal);
+                }
+                // Nodes without a log recover at index 0 too.
+                if last == LogIndex(0) {
+                    return None;
+                }
+                (
+                    Topic::Replays,
+                    format!("has replayed its log from disk, through index {}", last.0),
+                )
+            }
+            Claim::Commit { index } => {
+                let highest = committed.entry(event.group).or_insert(index);
+                *highest = index.max(*highest);
+
+                let goal = *behind.get(&(node, event.group)).filter(|goal| **goal <= index)?;
+                behind.remove(&(node, event.group));
+                (Topic::CatchUps, format!("has caught up with the log, through index {}", goal.0))
+            }
+            _ => return None,
+        };
+        let text = format!("{} {clause}", words.replica(node, event.group));
+        Some(NotableEvent::new(event.at, topic, text))
+    })
 }
 
 /// The topic of an event; `None` if it is not notable.

@@ -6,6 +6,7 @@ use elara_base::history::Phase;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Downtime, Event, Fact};
+use elara_base::words::operations::noun;
 use elara_cli::branch::{Action, branch};
 use elara_explanation::Explanation;
 use elara_report::animation::Animation;
@@ -58,6 +59,15 @@ impl Visit {
     /// The time of an action in this frame.
     fn time(&self, frame: usize) -> Instant {
         Instant::from_nanos(self.animation.frames[frame].ns + 1)
+    }
+
+    /// The time of an action at a step of the lesson, from 1.
+    fn time_of_step(&self, step: usize) -> Instant {
+        self.time(self.animation.captions[step - 1].frame)
+    }
+
+    fn last_caption(&self) -> &str {
+        &self.animation.captions.last().expect("it has captions").text
     }
 
     /// All that nodes, clients and the network did before a time.
@@ -300,21 +310,82 @@ fn a_write_succeeds_only_on_a_side_with_a_majority_and_the_caption_says_why() {
     let sides = ["e1 e2 e3", "w1 w2"].map(|side| side.split(' ').map(Into::into).collect());
     let cut = lesson.act(lesson.time(0), &Action::Cut(sides));
     let west = after(&cut, Action::Write("w1".into()));
-    assert_captions_have(&west, &["does not succeed", "has 2 of 5 nodes: no majority"]);
-    assert_captions_have(&after(&cut, Action::Write("e1".into())), &[" succeeds"]);
+    assert_captions_have(&west, &["unknown outcome", "had 2 of 5 nodes: no majority"]);
+    assert_captions_have(&after(&cut, Action::Write("e1".into())), &[", succeeded"]);
 
     let four = lesson.act(lesson.time(0), &Action::Crash("w1".into()));
     let three = after(&four, Action::Crash("w2".into()));
     let write = Action::Write("e1".into());
     assert_captions_have(
         &after(&three, write.clone()),
-        &[" succeeds", "3 of 5 nodes there is a majority"],
+        &[", succeeded", "had 3 of 5 nodes: a majority"],
     );
     let two = after(&three, Action::Crash("e3".into()));
-    assert_captions_have(
-        &after(&two, write),
-        &["does not succeed", "2 of 5 nodes there is no majority"],
-    );
+    assert_captions_have(&two, &["2 of 5 nodes there is no majority"]);
+    assert_captions_have(&after(&two, write), &["unknown", "had 2 of 5 nodes: no majority"]);
+}
+
+#[test]
+fn the_caption_of_a_request_has_the_cluster_of_its_time() {
+    let lesson = Visit::with_pattern("scenarios/lessons/west-coast.json");
+    // The partition heals before the animation ends.
+    let west = lesson.act(lesson.time_of_step(4), &Action::Write("w1".into()));
+    assert!(west.captions_before(Instant::MAX).join("\n").contains("are healed"));
+    let expected = "Your request, c1's write of 40 to key 0, failed (no-leader). When it was sent, \
+        the side of c1 had 2 of 5 nodes: no majority.";
+    assert!(west.last_caption().starts_with(expected), "{}", west.last_caption());
+}
+
+#[test]
+fn a_write_to_a_paused_node_has_an_unknown_outcome() {
+    let lesson = Visit::with_pattern("scenarios/lessons/write-ahead-log.json");
+    let paused = lesson.act(lesson.time_of_step(6), &Action::Pause("n1".into()));
+    assert!(!paused.last_caption().contains("request"), "{}", paused.last_caption());
+
+    let later = Instant::from_nanos(lesson.time_of_step(6).as_nanos() + 1_000_000);
+    let written = paused.act(later, &Action::Write("n1".into()));
+    assert!(written.last_caption().contains("unknown"), "{}", written.last_caption());
+}
+
+#[test]
+fn the_last_caption_names_a_request_only_if_the_visitor_has_sent_it() {
+    check_all(lessons().iter().step_by(effort::sample_size(3, 1)), |file| {
+        let lesson = Visit::with_pattern(file);
+        let node = &lesson.scenario.cluster.names[0];
+        let paused = lesson.act(lesson.time_of_step(1), &Action::Pause(node.clone()));
+        assert!(!paused.last_caption().contains("request"), "{file}: {}", paused.last_caption());
+
+        // The read comes when other writes of the lesson are nearer.
+        let written = lesson.act(lesson.time_of_step(1), &Action::Write(node.clone()));
+        let end = written.time(written.animation.frames.len() - 1);
+        let read = written.act(end, &Action::Read(node.clone()));
+        let [write, query] = [&written, &read].map(|visit| {
+            let request = visit.run.overview.action_request.as_ref().expect("it has a request");
+            let operation = visit.scenario.workload.resolved(request).operation;
+            let start = format!("Your request, c{}'s {}, ", request.client, noun(&operation));
+            assert!(visit.last_caption().starts_with(&start), "{file}: {}", visit.last_caption());
+            operation
+        });
+        assert_eq!(write.key, query.key, "{file}");
+    });
+}
+
+#[test]
+fn captions_name_the_replay_of_a_log_and_the_catching_up() {
+    let lesson = Visit::with_pattern("scenarios/lessons/write-ahead-log.json");
+    let unplugged = lesson.act(lesson.time_of_step(6), &Action::PullPlug);
+    let captions = unplugged.captions_before(Instant::MAX);
+    let replay = "n1 has replayed its log from disk, through index 2";
+    assert!(captions.windows(2).any(|pair| pair == ["n1 restarts", replay]), "{captions:?}");
+
+    let lesson = Visit::with_pattern("scenarios/lessons/replicated-log.json");
+    let crashed = lesson.act(lesson.time_of_step(4), &Action::Crash("n1".into()));
+    let end = crashed.time(crashed.animation.frames.len() - 1);
+    let restarted = crashed.act(end, &Action::Restart("n1".into()));
+    let captions = restarted.captions_before(Instant::MAX);
+    let position = |start| captions.iter().position(|caption| caption.starts_with(start));
+    let [replay, caught_up] = ["n1 has replayed", "n1 has caught up"].map(position);
+    assert!(replay.is_some() && replay < caught_up, "{captions:?}");
 }
 
 #[test]

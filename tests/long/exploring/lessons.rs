@@ -55,6 +55,17 @@ fn a_read_is_dirty_only_once_its_write_is_gone() {
     assert!(!has(answered, "dirty read") && has(animation.frames.len(), "dirty read: 20"));
 }
 
+#[test]
+fn a_lost_update_is_red_once_a_read_has_missed_it_and_a_read_is_no_write() {
+    let animation = animation(&lesson("version-vector"), RunOptions::default());
+    let answers = animation.panels.last().expect("the answers");
+    let has = |step: usize, text| {
+        answers.at(animation.captions[step - 1].frame).any(|shape| shape.contains(text))
+    };
+    assert!(has(3, ">2 acknowledged<") && !has(3, "lost"));
+    assert!(has(4, ">2 acknowledged<") && has(4, ">1 lost<"));
+}
+
 /// The animation of a lesson with its pattern on.
 fn animation_with_pattern(name: &str) -> Animation {
     animation(&lesson(name).set("without=[]").expect("it is valid"), RunOptions::default())
