@@ -16,6 +16,7 @@ use elara_base::book::StateView;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Interest;
+use elara_base::trace::index::TraceIndex;
 use elara_base::words::Words;
 use elara_explanation::Explanation;
 use elara_run::report::{RunReport, RunVerdict, ViolationReport};
@@ -23,7 +24,7 @@ use serde::Serialize;
 
 pub use crate::scene::events::{Rank, SceneEvent};
 pub(crate) use crate::scene::operations::harms;
-pub use crate::scene::operations::{Activity, Harm, Proof, SceneOperation};
+pub use crate::scene::operations::{Activity, Harm, OperationGap, Proof, SceneOperation};
 pub(crate) use crate::scene::spans::COLOURS;
 pub use crate::scene::spans::{SceneAbsence, SceneFault, SceneRole};
 pub use crate::scene::states::StateChange;
@@ -39,6 +40,9 @@ pub struct Scene {
     pub title: String,
     /// The nodes, and then the clients.
     pub lanes: Vec<Lane>,
+    /// If the run is a shrunk failure: the seed of the run that has failed first. Shrinking may
+    /// have given this run another one.
+    pub shrunk_from_seed: Option<u64>,
     /// The length of the run.
     pub length_ns: u64,
     /// The time of the violation that the explanation explains, or of the first fault.
@@ -81,13 +85,15 @@ pub struct Scene {
     /// Whether a node can be up without a role, as a server whose log shows only that it leads.
     #[serde(skip)]
     pub has_partial_roles: bool,
-    /// The operations of clients. If there are too many, those around `focus_ns`.
+    /// The operations of clients. If there are too many, those around the violations and the steps.
     pub operations: Vec<SceneOperation>,
-    /// The time around which all events are shown.
+    /// The operations that are left out.
+    pub operation_gaps: Vec<OperationGap>,
+    /// The time at which the page opens: the one that the user has chosen, or else `focus_ns`.
     pub around_ns: u64,
-    /// All events around that time and around the steps of the explanation, in order. The rest of
-    /// the run is reduced to faults, elections, and the latest claims of each node before the next
-    /// complete part. A page writes them with their fields.
+    /// All events around that time, the violations and the steps of the explanation, in order. The
+    /// rest of the run is reduced to faults, elections, and the latest claims of each node before
+    /// the next complete part. A page writes them with their fields.
     #[serde(skip)]
     pub events: Vec<SceneEvent>,
     /// The changes of the nodes' states at these events.
@@ -98,12 +104,14 @@ pub struct Scene {
     /// Latency and throughput over time as SVG, if the run has operations.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub plot: Option<String>,
+    /// The number of events in the whole trace.
+    pub trace_length: usize,
     /// The gaps: the number of the next event, and how many events are missing before it.
     pub missing: Vec<(u64, u64)>,
     /// The evidence of the violation: each fact, with its event if it has one.
     pub evidence: Vec<(String, Option<u64>)>,
-    /// The other violations, each with its time.
-    pub also_violated: Vec<(u64, String)>,
+    /// The other violations, each with its time, its sentence and the event that shows it.
+    pub also_violated: Vec<(u64, String, u64)>,
     /// The operations that ended in each step of time, for each group of clients.
     #[serde(skip)]
     pub activity: Activity,
@@ -145,15 +153,15 @@ impl Scene {
         Self::around(run, explanation, None)
     }
 
-    /// Like [`Scene::of`], but shows all events around `at`, if given, instead of those around the
-    /// focus.
+    /// Like [`Scene::of`], but shows most events and operations around `at`, if given.
     #[must_use]
     pub fn around(run: &RunReport, explanation: Option<&Explanation>, at: Option<Instant>) -> Self {
         let words = run.words();
-        let mut scene = Self::outline_with(run, &words, explanation);
+        let mut scene = Self::outline_with(run, &words, explanation, at);
 
-        scene.around_ns = at.map_or(scene.focus_ns, Instant::as_nanos);
-        let window = Window::around(words.index(), scene.around_ns, explanation);
+        let chosen = at.map(|at| last_position(words.index(), at.as_nanos()));
+        let moments = scene.moments(words.index());
+        let window = Window::around(words.index().events().len(), &moments, chosen);
         let (events, missing) = window.events(words.index());
         scene.missing = missing;
         scene.events = events::in_words(run, &words, &events, &scene);
@@ -176,11 +184,16 @@ impl Scene {
     /// The scene without its events, which cost most of the time. An animation needs none.
     #[must_use]
     pub fn outline(run: &RunReport, explanation: Option<&Explanation>) -> Self {
-        Self::outline_with(run, &run.words(), explanation)
+        Self::outline_with(run, &run.words(), explanation, None)
     }
 
     /// Builds everything except the events, the states, the step table and the plot.
-    fn outline_with(run: &RunReport, words: &Words<'_>, explanation: Option<&Explanation>) -> Self {
+    fn outline_with(
+        run: &RunReport,
+        words: &Words<'_>,
+        explanation: Option<&Explanation>,
+        at: Option<Instant>,
+    ) -> Self {
         let overview = &run.overview;
         let nodes = overview
             .cluster
@@ -212,7 +225,8 @@ impl Scene {
             .iter()
             .filter(|other| violation.is_none_or(|explained| explained.checker != other.checker));
         let also_violated = others.map(|other| {
-            (other.at_ns, format!("{}: {}", other.checker, words.resolve(&other.found.message)))
+            let text = format!("{}: {}", other.checker, words.resolve(&other.found.message));
+            (other.at_ns, text, showing_event(words, other))
         });
 
         // The name of a recorded failure often contains the patterns that were off.
@@ -224,9 +238,10 @@ impl Scene {
 
         let mistake = explanation.and_then(Explanation::first_mistake);
         let select = |class| index.select(Interest::FAULTS.and(class), u64::MAX);
-        Self {
+        let mut scene = Self {
             title: format!("{}{without}", run.scenario),
             lanes: nodes.chain(clients).collect(),
+            shrunk_from_seed: None,
             length_ns: run.virtual_ns,
             focus_ns: focus,
             mistake_ns: mistake.map(|step| step.at.as_nanos()),
@@ -250,8 +265,10 @@ impl Scene {
             views: overview.views.clone(),
             has_partial_roles: run.overview.host().is_black_box(),
             roles: spans::roles(&select(Interest::ELECTIONS), run),
-            operations: operations::operations(run, index, focus, violation),
-            around_ns: focus,
+            operations: Vec::new(),
+            operation_gaps: Vec::new(),
+            around_ns: at.map_or(focus, Instant::as_nanos),
+            trace_length: index.events().len(),
             missing: Vec::new(),
             evidence: violation.map_or_else(Vec::new, |violation| evidence(words, violation)),
             also_violated: also_violated.collect(),
@@ -262,7 +279,29 @@ impl Scene {
                 .collect(),
             plot: None,
             activity: operations::activity(run, index),
+        };
+
+        let mut moments = scene.moments(index);
+        moments.push(last_position(index, scene.around_ns));
+        (scene.operations, scene.operation_gaps) =
+            operations::operations(run, index, &moments, violation, explanation);
+        scene
+    }
+
+    /// The positions in the trace that a reader wants to see: the focus, the other violations, and
+    /// the steps of the explanation from the last to the first.
+    fn moments(&self, index: &TraceIndex<'_>) -> Vec<usize> {
+        let position = |event: &u64| index.before(*event).len();
+        let mut moments = vec![last_position(index, self.focus_ns)];
+        moments.extend(self.also_violated.iter().map(|(.., event)| position(event)));
+
+        for step in self.explanation.iter().rev() {
+            moments.extend(step.events.iter().map(position));
+            if step.events.is_empty() {
+                moments.push(last_position(index, step.at_ns));
+            }
         }
+        moments
     }
 
     /// The event with this number, if the scene has it.
@@ -275,6 +314,22 @@ impl Scene {
     pub(super) fn evidence_events(&self) -> impl DoubleEndedIterator<Item = u64> {
         self.evidence.iter().filter_map(|(_, event)| *event)
     }
+}
+
+/// The position in the trace of the last event up to a time in nanoseconds.
+fn last_position(index: &TraceIndex<'_>, ns: u64) -> usize {
+    index.events().partition_point(|event| event.at.as_nanos() <= ns).saturating_sub(1)
+}
+
+/// The number of the event that shows a violation: its latest evidence, or else the last event up
+/// to its time.
+fn showing_event(words: &Words<'_>, violation: &ViolationReport) -> u64 {
+    let index = words.index();
+    let last = index.events().get(last_position(index, violation.at_ns));
+    let last = last.map_or(0, |event| event.number);
+
+    let events = evidence(words, violation).into_iter().filter_map(|(_, event)| event);
+    events.filter(|event| *event <= last).max().unwrap_or(last)
 }
 
 /// The violation that the explanation is about.

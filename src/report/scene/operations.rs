@@ -1,6 +1,6 @@
 //! The operations of clients in a scene: each with its result, and all of them counted over time.
 
-use elara_base::history::{Phase, Value, functions};
+use elara_base::history::{Phase, Value};
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::nanos;
@@ -8,10 +8,13 @@ use elara_base::trace::index::{TraceIndex, TracedOperation};
 use elara_base::words::operations::short_request;
 use elara_base::words::pictures;
 use elara_checkers::Severity;
+use elara_explanation::Explanation;
 use elara_run::report::{RunReport, ViolationReport};
 use serde::Serialize;
 
-/// The maximal number of operations in a scene, besides those that the violation names.
+use crate::scene::window::surroundings;
+
+/// The maximal number of operations in a scene, unless the violation names more.
 const OPERATIONS_MAX: usize = 20_000;
 
 /// An operation of a client.
@@ -25,6 +28,9 @@ pub struct SceneOperation {
     pub request: RequestId,
     /// The key; `Nil` if there is only one object.
     pub key: Value,
+    /// Its name in the explanation, such as `T1`, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// The operation, in few words.
     pub asked: String,
     /// How it ended; `None` if it never did.
@@ -43,6 +49,20 @@ pub struct SceneOperation {
     /// When it was invoked.
     pub from_ns: u64,
     /// When it ended; the end of the run if it did not.
+    pub to_ns: u64,
+}
+
+/// Consecutive operations that a scene leaves out.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct OperationGap {
+    /// Their number.
+    pub count: usize,
+    /// The event that invokes the first one.
+    pub event: u64,
+    /// When the first one was invoked.
+    pub from_ns: u64,
+    /// When the last one was invoked.
     pub to_ns: u64,
 }
 
@@ -113,13 +133,15 @@ pub struct Activity {
     pub lost: Vec<Vec<u64>>,
 }
 
-/// The operations around the focus, and those that prove the violation.
+/// The operations around the `moments`, which are positions in the trace, and around those that
+/// prove the violation. Also returns the gaps between them.
 pub(super) fn operations(
     run: &RunReport,
     index: &TraceIndex<'_>,
-    focus: u64,
+    moments: &[usize],
     violation: Option<&ViolationReport>,
-) -> Vec<SceneOperation> {
+    explanation: Option<&Explanation>,
+) -> (Vec<SceneOperation>, Vec<OperationGap>) {
     let all = index.operations();
     let harms = harms(run, index);
 
@@ -132,16 +154,32 @@ pub(super) fn operations(
         proofs.extend(found.requests.first().map(|request| (*request, Proof::Named)));
     }
 
-    // Three quarters of the window are before the focus.
-    let after = all.partition_point(|operation| operation.begin.at.as_nanos() <= focus);
-    let from =
-        if all.len() > OPERATIONS_MAX { after.saturating_sub(OPERATIONS_MAX * 3 / 4) } else { 0 };
-    let window = from..from + OPERATIONS_MAX;
+    // The latest invocation at each moment, and the operations that prove the violation.
+    let latest_at = |moment: &usize| {
+        let number = index.events().get(*moment).map_or(u64::MAX, |event| event.number);
+        all.partition_point(|operation| operation.begin.number <= number).saturating_sub(1)
+    };
+    let mut positions: Vec<usize> = moments.iter().map(latest_at).collect();
+    positions.extend((0..all.len()).filter(|at| proofs.contains_key(&all[*at].invoked.request)));
+    let windows = surroundings(&positions, all.len(), OPERATIONS_MAX);
 
+    let names = explanation.map_or(&[][..], |explanation| &explanation.transactions);
     let mut shown = Vec::new();
+    // The gap before each window, and the one after the last.
+    let mut gaps = SortedMap::new();
     for (position, TracedOperation { begin, invoked, end }) in all.iter().enumerate() {
-        let proves = proofs.get(&invoked.request).copied();
-        if proves.is_none() && !window.contains(&position) {
+        // An operation that lasts into a window is shown too, or its client would look idle.
+        let next = windows.partition_point(|window| window.end <= position);
+        let is_shown = windows.get(next).is_some_and(|window| {
+            end.is_none_or(|(end, _)| end.number > all[window.start].begin.number)
+        });
+        if !is_shown {
+            let at_ns = begin.at.as_nanos();
+            let first =
+                OperationGap { count: 0, event: begin.number, from_ns: at_ns, to_ns: at_ns };
+            let gap = gaps.entry(next).or_insert(first);
+            gap.count += 1;
+            gap.to_ns = at_ns;
             continue;
         }
 
@@ -149,12 +187,14 @@ pub(super) fn operations(
             lane: run.overview.client(invoked.client).0 as usize,
             request: invoked.request,
             key: invoked.operation.key.clone(),
+            name: (names.iter().find(|(request, _)| *request == invoked.request))
+                .map(|(_, number)| format!("T{number}")),
             asked: short_request(&invoked.operation),
             outcome: end.map(|(_, ended)| ended.phase),
             result: end
                 .map(|(_, ended)| pictures::outcome(&invoked.operation, ended))
                 .unwrap_or_default(),
-            proves,
+            proves: proofs.get(&invoked.request).copied(),
             harm: harms.get(&invoked.request).map(|(harm, _)| *harm),
             events: match end {
                 Some((end, _)) => vec![begin.number, end.number],
@@ -164,7 +204,7 @@ pub(super) fn operations(
             to_ns: end.map_or(run.virtual_ns, |(end, _)| end.at.as_nanos()),
         });
     }
-    shown
+    (shown, gaps.into_values().collect())
 }
 
 /// Counts the acknowledged writes and the lost ones, for each group of clients and each step.
@@ -179,7 +219,7 @@ pub(super) fn activity(run: &RunReport, index: &TraceIndex<'_>) -> Activity {
     for operation in index.operations() {
         let Some(ended) = operation.succeeded() else { continue };
         let step = (ended.at.as_nanos() / step_ns.max(1)) as usize;
-        if !functions::is_read(&ended.operation.function)
+        if !operation.invoked.operation.is_read()
             && let Some(&group) = overview.clients.get(ended.client.index())
             && let Some(count) = changes[group].get_mut(step)
         {

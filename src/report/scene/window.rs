@@ -1,5 +1,5 @@
-//! Selects the events of a scene: all events around the focus and around each step of the
-//! explanation, which may be minutes earlier. The rest of the run only has landmarks: faults,
+//! Selects the events of a scene: all events around each violation and each step of the
+//! explanation, which may be minutes apart. The rest of the run only has landmarks: faults,
 //! restarts and elections.
 //!
 //! Each complete part begins with the latest claims of each node, because they still hold.
@@ -10,17 +10,16 @@ use elara_base::claim::{Claim, Role};
 use elara_base::trace::index::TraceIndex;
 use elara_base::trace::latest::latest_claims;
 use elara_base::trace::{Event, Fact, Interest};
-use elara_explanation::Explanation;
 
 /// The number of an event, and how many events are missing before it.
 type Gap = (u64, u64);
 
-/// The maximal number of events around the focus.
-const AROUND_FOCUS: usize = 25_000;
-/// The number of events shown before and after an event of the explanation, and the maximal number
-/// of such events.
-const AROUND_STEP: usize = 250;
-const STEPS_MAX: usize = 30;
+/// The maximal number of events that the moments of main interest share.
+const SHARED_MAX: usize = 25_000;
+/// The number of events shown at least before and after a moment, and the maximal number of moments
+/// that get them.
+const AROUND_MOMENT: usize = 250;
+const MOMENTS_MAX: usize = 40;
 /// The maximal number of landmarks.
 const LANDMARKS_MAX: usize = 3_000;
 /// Smaller gaps are not reported.
@@ -48,26 +47,51 @@ const fn is_landmark(event: &Event) -> bool {
     }
 }
 
+/// The widest ranges around these positions of a list that have at most `most` items in all, besides
+/// the positions themselves if these are more. Three quarters of each are before its position. The
+/// ranges are in order, and do not touch each other.
+pub(super) fn surroundings(positions: &[usize], length: usize, most: usize) -> Vec<Range<usize>> {
+    let mut positions = positions.to_vec();
+    positions.sort_unstable();
+
+    let ranges = |after: usize| {
+        let mut ranges: Vec<Range<usize>> = Vec::new();
+        for position in &positions {
+            let end = (position + after + 1).min(length);
+            let start = position.saturating_sub(3 * after).min(end);
+            match ranges.last_mut() {
+                Some(last) if start <= last.end => last.end = end,
+                _ => ranges.push(start..end),
+            }
+        }
+        ranges
+    };
+
+    // A binary search for the greatest width that fits.
+    let mut fitting = 0;
+    let mut too_wide = length + 1;
+    while fitting + 1 < too_wide {
+        let middle = usize::midpoint(fitting, too_wide);
+        if ranges(middle).iter().map(ExactSizeIterator::len).sum::<usize>() <= most {
+            fitting = middle;
+        } else {
+            too_wide = middle;
+        }
+    }
+    ranges(fitting)
+}
+
 impl Window {
-    /// The complete parts: one around the time `focus`, in nanoseconds, and one around each of the
-    /// explanation's last events.
-    pub fn around(index: &TraceIndex<'_>, focus: u64, explanation: Option<&Explanation>) -> Self {
-        let trace = index.events();
-        // Most of the events are before the focus.
-        let after = trace.partition_point(|event| event.at.as_nanos() <= focus);
-        let from = (after + AROUND_FOCUS / 4).min(trace.len()).saturating_sub(AROUND_FOCUS);
+    /// The complete parts around the `moments`, which are positions in the trace, the most important
+    /// one first. If the user has `chosen` a position, the moments get only a few events.
+    pub fn around(length: usize, moments: &[usize], chosen: Option<usize>) -> Self {
+        let moments = &moments[..moments.len().min(MOMENTS_MAX)];
+        let main = if chosen.is_some() { chosen.as_slice() } else { moments };
 
-        let steps = explanation.iter().flat_map(|explanation| explanation.steps.iter().rev());
-        let positions = steps.flat_map(|step| {
-            let first = trace.partition_point(|event| event.at < step.at);
-            step.events.iter().map(|number| index.before(*number).len()).chain([first])
-        });
-        let around_steps = positions
-            .take(STEPS_MAX)
-            .map(|position| (position.saturating_sub(AROUND_STEP), position + AROUND_STEP));
-
-        let parts = around_steps.chain([(from, from + AROUND_FOCUS)]);
-        let mut parts: Vec<_> = parts.map(|(from, to)| from..to.min(trace.len())).collect();
+        let mut parts = surroundings(main, length, SHARED_MAX);
+        parts.extend(moments.iter().map(|position| {
+            position.saturating_sub(AROUND_MOMENT)..(position + AROUND_MOMENT).min(length)
+        }));
         parts.sort_by_key(|part| part.start);
         Self(parts)
     }
@@ -137,22 +161,29 @@ mod tests {
         };
 
         let trace: Vec<Event> = (1..=100_000).map(event).collect();
-        let mut step = crate::sample::step(10_000, "");
-        step.events.push(10_000);
-        let explanation = Explanation { steps: vec![step], ..Explanation::default() };
         let index = TraceIndex::new(&trace);
 
-        let (events, missing) = Window::around(&index, 90_000, Some(&explanation)).events(&index);
+        let (events, missing) = Window::around(trace.len(), &[9_999], Some(90_000)).events(&index);
         let numbers: Vec<u64> = events.iter().map(|event| event.number).collect();
 
-        let first_of_focus = 96_250 - 25_000 + 1;
+        let first_of_focus = 90_000 - 3 * 6_249 + 1;
         let expected = [9_749, 9_750, 10_249, 20_000, 20_001, first_of_focus - 1, first_of_focus];
         let has = |number: &u64| numbers.contains(number);
         assert!(expected.iter().all(has), "{:?}", &numbers[..600]);
-        assert_eq!(numbers.len(), 25_000 + 500 + 4);
+        assert_eq!(numbers.len(), 24_997 + 500 + 4);
         assert!(numbers.is_sorted());
         // The restart is a landmark inside the gap.
-        let gaps = [(9_750, 9_749), (20_000, 9_750), (first_of_focus, 51_249), (100_001, 3_750)];
+        let gaps = [(9_750, 9_749), (20_000, 9_750), (first_of_focus, 51_252), (100_001, 3_750)];
         assert_eq!(missing, gaps);
+    }
+
+    #[test]
+    fn moments_share_the_room_and_a_short_list_is_whole() {
+        assert_eq!(surroundings(&[900, 100], 1_000, 82), [70..111, 870..911]);
+        assert_eq!(surroundings(&[100, 101, 1_000], 1_000, 72), [70..112, 970..1_000]);
+        assert_eq!(surroundings(&[1, 5, 9], 1_000, 2), [1..2, 5..6, 9..10]);
+        for position in [0, 500, 1_000] {
+            assert_eq!(surroundings(&[position], 1_000, 1_000), std::slice::from_ref(&(0..1_000)));
+        }
     }
 }

@@ -11,7 +11,7 @@ use elara_base::claim::{Claim, Role};
 use elara_base::node::state::ShownState;
 use elara_base::trace::{Event, Fact, FaultKind};
 use elara_base::words::Words;
-use elara_explanation::side_by_side;
+use elara_explanation::{Explanation, ExplanationStep, side_by_side};
 use elara_report::animation::Animation;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
@@ -398,4 +398,47 @@ fn lost_writes_turn_red_after_the_partition_heals_and_are_counted() {
     assert!(animation.frames[first_red].ns > scene.faults[0].to_ns);
     let count = format!(">{} lost<", run.violations[0].found.requests.len());
     assert!(answers.at(animation.frames.len()).any(|shape| shape.contains(&count)), "{count}");
+}
+
+#[test]
+fn the_scene_of_a_long_run_has_what_its_steps_and_violations_are_about() {
+    let changes = [r#"without=["majority-quorum"]"#, "watch=null", "duration=7m"];
+    let file = support::load_file("scenarios/west-coast-partition.json");
+    let file = changes.iter().fold(file, |file, change| file.set(change).expect("it is valid"));
+    let options = RunOptions { keep_events: true, ..RunOptions::default() };
+    let run = run(&file.scenario, &options).expect("it runs");
+    let scene = Scene::of(&run, Explanation::of_first(&file.scenario, &run).as_ref());
+
+    // The partition is minutes before the check that finds the loss.
+    let of_steps = scene.explanation.iter().flat_map(|step| step.events.iter().copied());
+    for event in of_steps.chain(scene.also_violated.iter().map(|(.., event)| *event)) {
+        assert!((event - 500..event + 100).all(|near| scene.event(near).is_some()), "{event}");
+    }
+
+    let words = run.words();
+    let shown: BTreeSet<u64> = scene.operations.iter().map(|call| call.events[0]).collect();
+    let partition = scene.faults[0].from_ns..scene.faults[0].to_ns;
+    for call in words.index().operations() {
+        let at = call.begin.at.as_nanos();
+        let is_in_gap =
+            scene.operation_gaps.iter().any(|gap| (gap.from_ns..=gap.to_ns).contains(&at));
+        assert!(shown.contains(&call.begin.number) || (is_in_gap && !partition.contains(&at)));
+    }
+    let omitted: usize = scene.operation_gaps.iter().map(|gap| gap.count).sum();
+    assert!(omitted > 0 && omitted + shown.len() == words.index().operations().len());
+}
+
+#[test]
+fn both_sides_of_a_stepped_comparison_have_the_same_steps_until_they_diverge() {
+    let off = support::load_file("tests/browser/runs/steps.json");
+    let files = [off.set("without=[]").expect("it is valid"), off];
+    let options = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
+    let runs = files.each_ref().map(|file| run(&file.scenario, &options).expect("it runs"));
+    let sides = side_by_side([0, 1].map(|side| (&files[side].scenario, &runs[side])));
+
+    let [passed, failed] =
+        sides.map(|side| side.steps.iter().map(ExplanationStep::sentence).collect::<Vec<_>>());
+    let (last, common) = failed.split_last().expect("it has steps");
+    assert!(common.iter().any(|step| step.contains(" => ")));
+    assert!(passed.starts_with(common) && !passed.contains(last), "{passed:#?}");
 }
