@@ -127,12 +127,12 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
 
 /// Writes the page of `--report` for a shrunk failure. `replay` is the command that repeats it.
 fn write_failure_page(
-    Shrunk { record, explanation, report, .. }: &Shrunk,
+    Shrunk { record, explanation, report, seed, .. }: &Shrunk,
     replay: &str,
     page: &Path,
 ) -> Result<(), Failure> {
     let run = &RunReport { replay: replay.to_owned(), ..report.clone() };
-    let scene = &Scene::of(run, Some(explanation));
+    let scene = &Scene { shrunk_from_seed: Some(*seed), ..Scene::of(run, Some(explanation)) };
     let scenario = &record.to_json();
     write_page(page, &RunPage { run, scene, scenario })
 }

@@ -31,10 +31,11 @@ use elara_report::scene::Scene;
 use elara_report::{Exit, plot};
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, Repetition};
-use elara_run::report::{RunRecording, RunReport};
+use elara_run::report::RunReport;
 use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::{Scenario, ScenarioFile};
+use serde_json::value::{RawValue, to_raw_value};
 
 use crate::arguments::Format;
 use crate::arguments::sweep::{MetricsOutput, SweepArguments, SweepOutput};
@@ -152,6 +153,7 @@ fn trace_examples(
     let mut traced = Vec::new();
     for cause in report.causes.clone() {
         let seed = cause.example.seed;
+        let shrunk_from_seed = report.shrunk.contains_key(&seed).then_some(seed);
         let (file, mut run, explanation) = if let Some(shrunk) = report.shrunk.remove(&seed) {
             (shrunk.record, shrunk.report, Some(shrunk.explanation))
         } else {
@@ -169,11 +171,10 @@ fn trace_examples(
         };
         cause.replay().clone_into(&mut run.replay);
 
-        let scene = Scene::of(&run, explanation.as_ref());
-        // Keep only the scene, which the page needs. The traces of many causes may not fit in
-        // memory.
-        let run = RunReport { recording: RunRecording::default(), ..run };
-        traced.push(TracedFailure { scenario_json: file.to_json(), run, scene });
+        let scene = &Scene { shrunk_from_seed, ..Scene::of(&run, explanation.as_ref()) };
+        // Keep only the data of the page. The traces of many causes may not fit in memory.
+        let page = RunPage { run: &run, scene, scenario: &file.to_json() };
+        traced.push(to_raw_value(&page).expect("plain data can be written as JSON"));
     }
     traced
 }
@@ -526,18 +527,8 @@ fn print_notices(report: &SweepReport, program: &Program<'_>) {
     }
 }
 
-/// A failure that the page of a sweep shows.
-pub struct TracedFailure {
-    scenario_json: String,
-    run: RunReport,
-    scene: Scene,
-}
-
-impl TracedFailure {
-    fn page(&self) -> RunPage<'_> {
-        RunPage { run: &self.run, scene: &self.scene, scenario: &self.scenario_json }
-    }
-}
+/// A failure that the page of a sweep shows: the JSON of its [`RunPage`].
+pub type TracedFailure = Box<RawValue>;
 
 /// Writes the page, writes and prints the documents, and returns the exit code. An output that
 /// fails does not keep the others from being written.
@@ -549,8 +540,7 @@ pub fn finish(
     metrics: &MetricsOutput,
 ) -> Result<Exit, Failure> {
     let page_written = output.report.as_ref().map_or(Ok(()), |path| {
-        let pages = examples.iter().map(|runs| runs.iter().map(TracedFailure::page).collect());
-        write_page(path, &SweepPage::of(reports, &metrics.columns, pages.collect()))
+        write_page(path, &SweepPage::of(reports, &metrics.columns, examples))
     });
 
     let rows = || rows.expect("`open_outputs` has created it for this output");

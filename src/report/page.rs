@@ -14,6 +14,7 @@ use elara_history_check::{CheckReport, OperationReport};
 use elara_run::report::RunReport;
 use miniz_oxide::deflate::compress_to_vec_zlib;
 use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
 
 use crate::animation::Animation;
 use crate::compare::Comparison;
@@ -171,9 +172,9 @@ pub struct SweepPage<'a> {
     headings: Vec<Heading>,
     /// The result for each scenario.
     sweep: &'a [SweepReport],
-    /// For each scenario, the run of each cause's example, in the order of the causes. Empty if the
-    /// runs are not at hand.
-    examples: Vec<Vec<RunPage<'a>>>,
+    /// For each scenario, the [`RunPage`] of each cause's example as JSON, in the order of the
+    /// causes. Empty if the runs are not at hand.
+    examples: &'a [Vec<Box<RawValue>>],
     /// For each sweep, the table of its metrics.
     metrics: Vec<Vec<Vec<String>>>,
     /// The plot of all sweeps, as SVG.
@@ -188,7 +189,7 @@ impl<'a> SweepPage<'a> {
     pub fn of(
         sweeps: &'a [SweepReport],
         columns: &[String],
-        examples: Vec<Vec<RunPage<'a>>>,
+        examples: &'a [Vec<Box<RawValue>>],
     ) -> Self {
         let scenarios = sweeps.chunk_by(|one, next| one.scenario == next.scenario);
         let varied = scenarios.filter(|settings| !settings[0].setting.is_empty());
@@ -343,7 +344,7 @@ mod tests {
             ..SweepReport::default()
         };
 
-        let data = data(&SweepPage::of(&[sweep], &[], Vec::new()));
+        let data = data(&SweepPage::of(&[sweep], &[], &[]));
         let data: serde_json::Value = serde_json::from_str(&data).expect("it is JSON");
         let sweep = &data["sweep"][0];
         assert_eq!(sweep["scenario"], r#""seed":18446744073709551615"#);
