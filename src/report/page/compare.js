@@ -64,13 +64,13 @@ function pair({ compare, runs }) {
   return make("section", { class: "pair", "aria-label": "Both runs" }, ...parts);
 }
 
-/** A step, with its number. @param {import("./data.js").Step} step @param {number} number */
-function line(step, number) {
+/** A step, with its number. @param {import("./data.js").Step} step */
+function line(step) {
   const isWrong = step["is-wrong"];
   return make(
     "li",
     {},
-    make("span", { class: isWrong ? "step bad" : "step" }, String(number + 1)),
+    make("span", { class: isWrong ? "step bad" : "step" }, String(step.number)),
     make("time", {}, `${moment(step["at-ns"])} s`),
     " ",
     ...(isWrong ? [make("strong", {}, "Mistake: ")] : []),

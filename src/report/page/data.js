@@ -23,7 +23,8 @@ import { firstWhere } from "./dom.js";
  *   number], colour: number, text: string }} Role
  * @typedef {Span & { lane: number, key: unknown, asked: string, outcome: string | null, result:
  *   string, events: number[], proves?: "named" | "involved" | "evidence", harm?: "lost" | "wrong" |
- *   "unanswered" }} Operation
+ *   "unanswered", name?: string }} Operation
+ * @typedef {Span & { count: number, event: number }} OperationGap
  * @typedef {{ number: number, "at-ns": number, text: string, events: number[], "is-wrong"?: boolean
  *   }} Step
  * @typedef {{ number: number | null, "at-ns": number, action: string, effects: string[], label:
@@ -36,7 +37,9 @@ import { firstWhere } from "./dom.js";
  *   violation: string, causes: number[], off: string[], faults: Fault[], absences: Absence[],
  *   roles: Role[], operations: Operation[], events: Event[], checker: string, "is-seen": boolean,
  *   "around-ns": number, missing: [number, number][], evidence: [string, number | null][],
- *   "also-violated": [number, string][], diagnosis?: string[], states?: StateChange[],
+ *   "also-violated": [number, string, number][], diagnosis?: string[], states?: StateChange[],
+ *   "operation-gaps": OperationGap[], "shrunk-from-seed": number | string | null,
+ *   "trace-length": number,
  *   "state-gaps-ns": number[][], plot?: string, steps?: StepTable }} Scene
  * @typedef {{ event: number, lane: number, fields: [string, string | null][] }} StateChange
  * @typedef {{ checker: string, "at-ns": number, message: string, evidence: string[], state?:

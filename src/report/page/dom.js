@@ -90,9 +90,28 @@ export function firstWhere(length, holds) {
 }
 
 /**
- * Capitalizes the first letter, unless it begins the name of a node or a client.
+ * Capitalizes the first letter, unless it begins the name of a node, a client or a file.
  * @param {string} text
  */
 export function sentence(text) {
-  return /^[a-z]+-?\d/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1);
+  return /^[a-z]+-?\d|^[\w-]+[./=]\S/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+/**
+ * Whether a key is meant for a part of the page: the part has the focus, or it is in view and no
+ * other part that takes keys has the focus. Keys that scroll the page need the focus.
+ * @param {KeyboardEvent} event
+ * @param {Element} part
+ */
+export function isKeyFor(event, part) {
+  const { target, key } = event;
+  if (!(target instanceof Element) || event.ctrlKey || event.metaKey || event.altKey) return false;
+  if (target.closest("input:not([type=range], [type=checkbox]), textarea, select, dialog"))
+    return false;
+  if (part.contains(target)) return true;
+
+  const scrolls = ["ArrowUp", "ArrowDown", "Home", "End"].includes(key);
+  const { top, bottom } = part.getBoundingClientRect();
+  const isInView = top < innerHeight && bottom > 0;
+  return isInView && !scrolls && !target.closest(".player, main, .steps, .history");
 }

@@ -5,11 +5,6 @@ import { counted, grouped, make, moment, sentence, span } from "./dom.js";
 
 /** @typedef {import("./data.js").Known} Known */
 
-/** Formats the names between backticks as code. @param {string} text */
-export function marked(text) {
-  return text.split("`").map((part, index) => (index % 2 === 1 ? make("code", {}, part) : part));
-}
-
 /**
  * The verdict, as elara has judged it.
  * @param {import("./data.js").Heading} heading
@@ -21,8 +16,8 @@ export function heading({ verdict, text, warnings }, about, command) {
     "header",
     { class: verdict },
     make("p", { class: "verdict" }, make("strong", {}, verdict.replaceAll("-", " ")), ...about),
-    make("h1", {}, ...marked(sentence(text))),
-    ...warnings.map((warning) => make("p", { class: "note warning" }, ...marked(sentence(warning)))),
+    make("h1", {}, sentence(text)),
+    ...warnings.map((warning) => make("p", { class: "note warning" }, sentence(warning))),
   );
   if (command) element.append(copied(command));
   return element;
@@ -59,9 +54,11 @@ export function runHeading({ heading: judged, run, scene }, known, select) {
   // A recorded failure is often named after the pattern that was off.
   const unsaid = run.without.filter((name) => !run.scenario.includes(name));
   const without = unsaid.length > 0 ? ` · without ${unsaid.join(", ")}` : "";
+  const origin = scene["shrunk-from-seed"];
+  const seed = origin === null ? `seed ${run.seed}` : `shrunk from seed ${origin}`;
   const about = [
     `, ${scene.expectation} · `,
-    make("span", {}, `${run.scenario} · ${run.system} · seed ${run.seed}${without}`),
+    make("span", {}, `${run.scenario} · ${run.system} · ${seed}${without}`),
   ];
   const element = heading(judged, about, run.replay);
   if (scene.violation)
@@ -73,7 +70,7 @@ export function runHeading({ heading: judged, run, scene }, known, select) {
   const click = () => select?.(known.firstMistake ?? known.after(mistake?.["at-ns"] ?? 0));
   const where = mistake && select && [
     make("strong", {}, `Mistake, at ${moment(mistake["at-ns"])} s: `),
-    make("button", { class: "link", click }, ...marked(`${mistake.text}.`)),
+    make("button", { class: "link", click }, `${mistake.text}.`),
   ];
   const off = scene.off.map((text) => make("p", { class: "off" }, text));
   element
@@ -104,21 +101,29 @@ function checked(run) {
  * its event.
  * @param {Known} known
  * @param {(index: number) => void} select
+ * @param {(ns: number) => void} missing is called instead if the page leaves that event out
  */
-export function explanation(known, select) {
+export function explanation(known, select, missing) {
   const { scene, run, events, places, violation } = known;
   const element = make("section", { class: "explanation", "aria-label": "The explanation" });
   /** @param {number} index @param {(string | Node)[]} content */
   const line = (index, ...content) =>
     make("li", {}, make("button", { "data-index": index, click: () => select(index) }, ...content));
+  /** @param {number | undefined} event @param {number} ns @param {(string | Node)[]} content */
+  const lineAt = (event, ns, ...content) => {
+    const index = event === undefined ? known.after(ns) : places.get(event);
+    if (index !== undefined) return line(index, ...content);
+    return make("li", {}, make("button", { click: () => missing(ns) }, ...content));
+  };
   const steps = known.explanation.map((step) => {
-    return line(
-      places.get(step.events.at(-1) ?? -1) ?? known.after(step["at-ns"]),
+    return lineAt(
+      step.events.at(-1),
+      step["at-ns"],
       make("span", { class: step["is-wrong"] ? "step bad" : "step" }, String(step.number)),
       make("time", {}, `${moment(step["at-ns"])} s`),
       " ",
       ...(step["is-wrong"] ? [make("strong", {}, "Mistake:"), " "] : []),
-      ...marked(step.text),
+      step.text,
     );
   });
   if (violation >= 0) {
@@ -140,12 +145,9 @@ export function explanation(known, select) {
   );
   if (diagnosis.length > 0)
     element.append(make("h2", {}, "The loss that matters"), make("ul", {}, ...diagnosis));
-  const others = scene["also-violated"].map(([at, text]) => {
-    const [index, time] = [known.after(at), make("time", {}, `${moment(at)} s`)];
-    return index === events.length
-      ? make("li", {}, make("span", {}, time, " ", text))
-      : line(index, time, " ", text);
-  });
+  const others = scene["also-violated"].map(([at, text, event]) =>
+    lineAt(event, at, make("time", {}, `${moment(at)} s`), " ", text),
+  );
   if (others.length > 0) element.append(make("h2", {}, "Also violated"), make("ul", {}, ...others));
   if (run["unknown-because"].length > 0) {
     const reasons = run["unknown-because"].map((why) => make("li", {}, make("span", {}, why)));
@@ -162,6 +164,13 @@ export function explanation(known, select) {
   if (element.childElementCount === 0)
     element.append(make("h2", {}, "No violation"), make("p", {}, "No checker found one in this run."));
   if (run.held.length > 0) element.append(checked(run));
+  const shown = events.length - Number(violation >= 0);
+  if (shown < scene["trace-length"]) {
+    const note =
+      `This page has ${grouped(shown)} of ${counted(scene["trace-length"], "event")}. ` +
+      "A click on a gap gives the command that shows the events there.";
+    element.append(make("p", { class: "note" }, note));
+  }
   return element;
 }
 

@@ -5,8 +5,8 @@ import { draw, make } from "./dom.js";
 
 /** @type {[string, string][]} */
 const KEYS = [
-  ["↑ ↓ ← →", "the previous and the next event"],
-  ["Home End", "the first and the last event"],
+  ["↑ ↓ ← →", "the previous and the next event, once you have selected one"],
+  ["Home End", "the first and the last event, likewise"],
   ["+ −", "more and less detail"],
   ["v", "back to the violation"],
   ["?", "this legend"],

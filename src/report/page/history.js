@@ -5,18 +5,29 @@
 // bars overlap exactly if their operations were concurrent, and pauses take no room. The view opens
 // at the operation that fits into no legal order.
 
-import { counted, make, moment } from "./dom.js";
+import { counted, grouped, make, moment } from "./dom.js";
 
 /**
- * An operation. `from` and `to` may have any unit, because only their order matters; `to` is
- * infinite if it never ended.
+ * An operation. `from` and `to` may have any unit, because only their order matters; no two are
+ * equal. `to` is infinite if it never ended.
  * @typedef {{ who: string, key?: string, from: number, to: number, label: string, outcome: string,
  *   proof: "" | "proof" | "bad", about: () => string, go?: () => void }} Bar
  */
+/**
+ * Operations that the page leaves out. `at` is the `from` of the first one.
+ * @typedef {{ at: number, count: number, period: string }} Gap
+ */
 
-const STEP = 66;
+/** The least and the greatest room of an invocation or an end, and the width of a bold letter. */
+const STEP_MIN = 66;
+const STEP_MAX = 100;
+const BAR_LETTER = 8;
 const NAMES = 46;
 const LANE = 28;
+/** The distance between a bar and the next one that begins after its end. */
+const SPACE = 10;
+/** The maximal number of gaps that the note lists. */
+const GAPS_MAX = 4;
 
 /** The meaning of each outcome. @type {[string, string][]} */
 const OUTCOMES = [
@@ -31,8 +42,12 @@ const OUTCOMES = [
  * @param {Bar[]} all
  * @param {string} words the initial content of the search field
  * @param {number} at where the view opens if no operation is marked
+ * @param {Gap[]} [gaps]
  */
-export function historyView(all, words, at) {
+export function historyView(all, words, at, gaps = []) {
+  // The shortest bar has two steps. They should have room for the label of a marked operation.
+  const letters = all.reduce((most, bar) => Math.max(most, bar.proof ? bar.label.length : 0), 0);
+  const step = Math.max(STEP_MIN, Math.min(STEP_MAX, (letters * BAR_LETTER) / 2 + SPACE));
   const sheet = make("div", { class: "bars" });
   const space = make("div", { class: "space" }, sheet);
   const scroller = make(
@@ -67,6 +82,7 @@ export function historyView(all, words, at) {
       make("span", { class: "legend" }, ...keys),
     ),
     scroller,
+    ...gapNote(all.length, gaps),
   );
   /** @type {(Bar & { start: number, end: number })[]} */
   let shown = [];
@@ -74,43 +90,44 @@ export function historyView(all, words, at) {
   let lanes = new Map();
   const longestName = all.reduce((longest, { who }) => Math.max(longest, who.length), 0);
   const namesWidth = Math.min(Math.max(NAMES, 8 * longestName + 6), 4 * NAMES);
+  /** The column of each gap. @type {number[]} */
+  let gapColumns = [];
 
   function update() {
     const wanted = input.value.split(/\s+/).filter((word) => word !== "");
-    /** @param {Bar} bar */
-    const has = (bar) =>
-      wanted.every(
-        (word) =>
-          word === bar.key || `${bar.who} ${bar.label}`.split(/[\s:,[\]()]+/).includes(word),
-      );
-    const chosen = all.filter(has);
-    // If an invocation and an end have the same time, the end comes first.
-    const entries = chosen
-      .flatMap((bar, it) => [
-        { it, at: bar.from, isEnd: false },
-        { it, at: bar.to, isEnd: true },
-      ])
+    const tests = wanted.map(finder);
+    const chosen = all.filter((bar) => tests.every((has) => has(bar)));
+    const entries = [
+      ...chosen.flatMap((bar, it) => [
+        { it, at: bar.from, kind: "start" },
+        { it, at: bar.to, kind: "end" },
+      ]),
+      ...gaps.map(({ at }, it) => ({ it, at, kind: "gap" })),
+    ]
       .filter(({ at }) => at < Infinity)
-      .sort((one, other) => one.at - other.at || Number(other.isEnd) - Number(one.isEnd));
+      .sort((one, other) => one.at - other.at);
     shown = chosen.map((bar) => ({ ...bar, start: 0, end: entries.length }));
-    entries.forEach(({ it, isEnd }, index) => {
-      if (isEnd) shown[it].end = Math.max(index, shown[it].start + 1);
+    gapColumns = [];
+    entries.forEach(({ it, kind }, index) => {
+      if (kind === "gap") gapColumns[it] = index;
+      else if (kind === "end") shown[it].end = index;
       else shown[it].start = index;
     });
     const names = [...new Set(shown.map(({ who }) => who))].sort((one, other) =>
       one.localeCompare(other, "en", { numeric: true }),
     );
     lanes = new Map(names.map((name, lane) => [name, lane]));
-    space.style.width = `${(entries.length + 1) * STEP + namesWidth}px`;
+    space.style.width = `${(entries.length + 1) * step + namesWidth}px`;
     space.style.height = sheet.style.height = `${names.length * LANE + 4}px`;
-    count.textContent = counted(shown.length, "operation");
+    const part = shown.length < all.length ? `${grouped(shown.length)} of ` : "";
+    count.textContent = part + counted(all.length, "operation");
     const first =
       shown.find((bar) => bar.proof === "bad") ??
       shown.find((bar) => bar.proof) ??
       shown.find((bar) => bar.to >= at);
     if (first) {
       scroller.scrollLeft =
-        ((first.start + Math.min(first.end, first.start + 8)) / 2) * STEP -
+        ((first.start + Math.min(first.end, first.start + 8)) / 2) * step -
         scroller.clientWidth / 2;
       scroller.scrollTop = (lanes.get(first.who) ?? 0) * LANE - scroller.clientHeight / 2;
     }
@@ -120,17 +137,25 @@ export function historyView(all, words, at) {
   function refresh() {
     const [left, width] = [scroller.scrollLeft, scroller.clientWidth];
     const inView = shown.filter(
-      (bar) => bar.start * STEP < left + width && (bar.end + 1) * STEP > left,
+      (bar) => bar.start * step < left + width && (bar.end + 1) * step > left,
     );
     const names = [...lanes].map(([name, lane]) =>
       make("b", { style: `top:${lane * LANE}px;width:${namesWidth - 2}px`, title: name }, name),
     );
+    const leftOut = gaps.flatMap(({ count, period }, it) => {
+      const from = gapColumns[it] * step - left;
+      if (from < -step || from > width) return [];
+      const style = `left:${from + namesWidth + SPACE / 2}px;width:${step - SPACE}px`;
+      const title = `Left out: ${counted(count, "operation")}, invoked ${period}`;
+      return [make("span", { class: "left-out", style, title }, `${grouped(count)} left out`)];
+    });
     sheet.style.width = `${width}px`;
     sheet.replaceChildren(
       ...names,
+      ...leftOut,
       ...inView.map((bar) => {
-        const from = Math.max(-6, bar.start * STEP - left + 2);
-        const to = Math.min(width + 6, bar.end * STEP + STEP - 4 - left);
+        const from = Math.max(-6, bar.start * step - left + SPACE / 2);
+        const to = Math.min(width + 6, bar.end * step + step - SPACE / 2 - left);
         const style =
           `left:${from + namesWidth}px;width:${Math.max(8, to - from)}px;` +
           `top:${(lanes.get(bar.who) ?? 0) * LANE + 3}px`;
@@ -151,37 +176,78 @@ export function historyView(all, words, at) {
   return { element, update };
 }
 
+/**
+ * A test for whether a bar has a word: its client, its key with or without the `k` before it, or a
+ * value with or without its quotation marks.
+ * @param {string} word
+ * @returns {(bar: Bar) => boolean}
+ */
+function finder(word) {
+  const escaped = word.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+  const border = '[\\s:,[\\]()"]';
+  const pattern = new RegExp(`(${border}| k)${escaped}${border}`);
+  return (bar) => pattern.test(` ${bar.who} ${bar.key ?? ""} ${bar.label} `);
+}
+
+/**
+ * A note on the operations that are left out, if any are.
+ * @param {number} shown
+ * @param {Gap[]} gaps
+ */
+function gapNote(shown, gaps) {
+  if (gaps.length === 0) return [];
+  const count = gaps.reduce((sum, gap) => sum + gap.count, 0);
+  const periods = gaps.map(({ period }) => period).join(", and ");
+  const which = gaps.length > GAPS_MAX ? `in ${gaps.length} periods` : periods;
+  const text =
+    `This page leaves out ${grouped(count)} of ${counted(shown + count, "operation")}, ` +
+    `which were invoked ${which}.`;
+  return [make("p", { class: "note" }, text)];
+}
+
 /** The word for which the search field finds the operations on a key. @param {unknown} key */
 export function keyWord(key) {
   return typeof key === "number" ? `k${key}` : "";
 }
 
 /**
- * The operations of a run; those that the evidence names are marked.
+ * The operations of a run; those that the evidence names are marked. Their order is that of their
+ * events, because many can have the same time.
  * @param {import("./data.js").Known} known
  * @param {(index: number) => void} select
+ * @param {(ns: number) => void} missing is called instead if the page lacks the events of a bar
  * @returns {Bar[]}
  */
-export function runBars({ scene, places }, select) {
+export function runBars({ scene, places }, select, missing) {
   return scene.operations.map(
-    ({ lane, key, asked, result, outcome, proves, harm, events, "from-ns": from, "to-ns": to }) => {
+    ({ lane, key, asked, result, outcome, proves, harm, events, ...rest }) => {
+      const { name, "from-ns": from, "to-ns": to } = rest;
       const index = events.map((event) => places.get(event)).findLast((it) => it !== undefined);
       const who = scene.lanes[lane]?.name ?? "administrator";
       return {
         who,
         key: keyWord(key),
-        from,
-        to: outcome ? to : Infinity,
-        label: outcome === "ok" ? `${asked}, ${result}` : asked,
+        from: events[0],
+        to: events[1] ?? Infinity,
+        label: (name ? `${name}: ` : "") + (outcome === "ok" ? `${asked}, ${result}` : asked),
         outcome: outcome ?? "info",
         proof: harm ? "bad" : proves === "evidence" ? "proof" : proves ? "bad" : "",
         about: () =>
           `${who} ${asked}\n` +
           `${moment(from, 6)} s to ${outcome ? `${moment(to, 6)} s, ${result}` : "the end"}`,
-        go: index === undefined ? undefined : () => select(index),
+        go: () => (index === undefined ? missing(from) : select(index)),
       };
     },
   );
+}
+
+/** @param {import("./data.js").Known} known @returns {Gap[]} */
+export function runGaps({ scene }) {
+  return scene["operation-gaps"].map(({ event, count, "from-ns": from, "to-ns": to }) => ({
+    at: event,
+    count,
+    period: `from ${moment(from)} s to ${moment(to)} s`,
+  }));
 }
 
 /**
@@ -191,11 +257,13 @@ export function runBars({ scene, places }, select) {
  */
 export function recordedBars({ check, operations }) {
   const proving = new Set(check.anomalies.flatMap((anomaly) => anomaly.operations));
+  // The checkers name a transaction after the index of its last entry.
+  const hasNames = ["list-append", "rw-register"].includes(check.model);
   return operations.map(({ index, ended, who, from, to, label, outcome }) => ({
     who,
     from,
     to: to ?? Infinity,
-    label,
+    label: hasNames ? `T${ended ?? index}: ${label}` : label,
     outcome: outcome === "invoke" ? "info" : outcome,
     proof: proving.has(index) || (ended !== null && proving.has(ended)) ? "bad" : "",
     about: () =>

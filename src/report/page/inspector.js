@@ -83,11 +83,15 @@ export function clusterButtons(now) {
     // Under the links between the regions, where it hides no message.
     buttons.push(...linkButton(sides, regions, "regions", place(PANEL_WIDTH / 2, height - 22)));
   }
-  for (const [index, one] of nodes.entries()) {
-    for (const other of nodes.slice(index + 1)) {
-      const middle = place((one.x + other.x) / 2, (one.y + other.y) / 2);
-      buttons.push(...linkButton([[one], [other]], [one.name, other.name], "cut", middle));
-    }
+  const marks = animation["link-marks"];
+  for (const mark of marks) {
+    const ends = mark.ends.map((end) => nodes.filter(({ lane }) => lane === end));
+    // A button is no wider than the distance to the next one, so that none covers another.
+    const others = marks.filter((other) => other !== mark);
+    const distances = others.map(({ x, y }) => Math.hypot(x - mark.x, y - mark.y));
+    const room = Math.min(PANEL_WIDTH, ...distances);
+    const style = `${place(mark.x, mark.y)}; max-width: ${(room / PANEL_WIDTH) * 100}%`;
+    buttons.push(...linkButton(ends, namesOf(ends).flat(), "cut", style));
   }
   const disabled = nodes.every((node) => absenceOf(now, node)?.["is-pause"] === false);
   const plug = { class: "target plug", disabled, click: () => act("pull-plug") };

@@ -53,5 +53,11 @@ export function show(element, data, hooks = {}) {
   if ("check" in data) checkPage(content, data);
   else if ("compare" in data) comparePage(content, data, hooks, ends.signal);
   else if ("sweep" in data) sweepPage(content, data, hooks, ends.signal);
-  else runPage(content, data, hooks, ends.signal);
+  else {
+    runPage(content, data, hooks, ends.signal);
+    // The steps are all that such a page shows, so they get the keys that would scroll it.
+    /** @type {HTMLElement | null} */
+    const steps = content.querySelector(".steps");
+    steps?.focus({ preventScroll: true });
+  }
 }

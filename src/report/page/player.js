@@ -2,7 +2,7 @@
 // shapes, and moves the dots of messages. With two animations it has a switch, which keeps the time
 // of the run.
 
-import { draw, firstWhere, make, moment, sentence } from "./dom.js";
+import { draw, firstWhere, isKeyFor, make, moment, sentence } from "./dom.js";
 import { PANEL_WIDTH, drawDots } from "./dots.js";
 import { clusterButtons, inspect } from "./inspector.js";
 
@@ -18,7 +18,8 @@ import { clusterButtons, inspect } from "./inspector.js";
  *   states: import("./data.js").StateChange[], "state-gaps-ns": number[][],
  *   roles: (TimeSpan & { lane: number, text: string })[],
  *   absences: (TimeSpan & { lane: number, text: string, "is-pause": boolean })[],
- *   cuts: (TimeSpan & { links: number[][] })[], "dead-links": number[][] }} Animation
+ *   cuts: (TimeSpan & { links: number[][] })[], "dead-links": number[][],
+ *   "link-marks": { ends: number[], x: number, y: number }[] }} Animation
  * @typedef {{ from: number, to: number, ms: number[], ns: number[] | null, "is-lost": boolean,
  *   label: string, event: number, number: number, "in-flight-ns": number[], name: string,
  *   fields: [string, string][] }} Flight
@@ -29,7 +30,6 @@ import { clusterButtons, inspect } from "./inspector.js";
  * @property {number} [from] the time of the run at which it begins to play; without it, the last
  *   frame is shown
  * @property {Choices} [choices] those of the reader, which the next player can take over
- * @property {() => boolean} [hasKeyboard] whether it also gets the keys when it has no focus
  * @property {(side: number) => void} [onSwitch]
  * @property {(ns: number) => void} [onSeek] the reader has chosen a moment
  * @property {(action: import("./inspector.js").Action, ns: number) => void} [onAction] the reader
@@ -229,9 +229,7 @@ export function player(animations, options, signal) {
   /** @param {KeyboardEvent} event */
   function onKey(event) {
     const { target, key } = event;
-    if (!(target instanceof Element) || event.ctrlKey || event.metaKey || event.altKey) return;
-    const isOwn = element.contains(target) || options.hasKeyboard?.();
-    const isTyping = target.closest("input:not([type=range]), textarea, select");
+    if (!(target instanceof Element) || !isKeyFor(event, element)) return;
     const presses = key === " " && target.closest("button, summary");
     const command = {
       ArrowRight: () => step(1),
@@ -239,7 +237,7 @@ export function player(animations, options, signal) {
       " ": () => play(!isPlaying),
       Escape: () => select({}),
     }[key];
-    if (!isOwn || isTyping || presses || !command) return;
+    if (presses || !command) return;
     event.preventDefault();
     command();
   }

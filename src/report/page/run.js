@@ -2,14 +2,14 @@
 // picture, and the details of the current event. A counterexample that lists its messages opens
 // with those steps instead.
 
-import { counted, make, moment } from "./dom.js";
+import { counted, isKeyFor, make, moment } from "./dom.js";
 import { knownOf } from "./data.js";
 import { details } from "./details.js";
 import { filter, offAtFirst } from "./filter.js";
 import { copied, coverage, explanation, metricsTable, noticed, part } from "./head.js";
 import { plotImage, runFigures, runHeading } from "./head.js";
 import { help } from "./help.js";
-import { historyView, keyWord, runBars } from "./history.js";
+import { historyView, keyWord, runBars, runGaps } from "./history.js";
 import { ZOOM_MIN } from "./layout.js";
 import { picture } from "./picture.js";
 import { player } from "./player.js";
@@ -36,7 +36,18 @@ export function runPage(element, page, hooks, signal) {
   const showEvents = () => {
     leaves.abort();
     element.replaceChildren();
-    eventsPage(element, page, hooks, signal);
+    const returns = new AbortController();
+    eventsPage(element, page, hooks, AbortSignal.any([signal, returns.signal]));
+
+    const showSteps = () => {
+      returns.abort();
+      element.replaceChildren();
+      runPage(element, page, hooks, signal);
+      /** @type {HTMLElement} */ (element.querySelector(".steps")).focus();
+    };
+    const back = make("button", { click: showSteps }, "Back to the steps");
+    element.querySelector("header")?.after(make("p", { class: "note" }, back));
+    back.scrollIntoView({ block: "nearest" });
   };
   const others = scene["also-violated"].map(([, text]) => `Also violated: ${text}.`);
   const contradiction = scene.contradiction ? [`${scene.contradiction}.`] : [];
@@ -48,7 +59,7 @@ export function runPage(element, page, hooks, signal) {
     make(
       "p",
       { class: "note" },
-      "The arrow keys move through the steps. ",
+      "← → move through the steps. ",
       make("button", { click: showEvents }, "Show all events"),
     ),
     ...(page.scenario ? [part("The scenario", false, make("pre", {}, page.scenario))] : []),
@@ -81,6 +92,7 @@ function eventsPage(element, page, hooks, signal) {
       drawing.update(view.at);
       drawing.reveal(view.at, false);
       showDetails();
+      takeKeys();
     },
     /** @param {string} name */
     node: (name) => {
@@ -102,7 +114,7 @@ function eventsPage(element, page, hooks, signal) {
         make(
           "p",
           {},
-          "A page contains only the events around one moment. " +
+          "The page of a long run contains only the events around a few moments. " +
             "This command writes a page around this moment:",
         ),
         copied(command, "Show these events"),
@@ -118,7 +130,12 @@ function eventsPage(element, page, hooks, signal) {
     // If the details are below the picture, their beginning must be visible too.
     middle.scrollIntoView({ block: aside.offsetLeft === middle.offsetLeft ? "start" : "nearest" });
   };
-  const steps = explanation(known, show);
+  /** @param {number} ns */
+  const showMissing = (ns) => {
+    actions.missing(ns);
+    aside.scrollIntoView({ block: "nearest" });
+  };
+  const steps = explanation(known, show, showMissing);
   const aside = make("aside", {
     class: "details",
     "aria-label": "The current event",
@@ -197,6 +214,13 @@ function eventsPage(element, page, hooks, signal) {
     drawing.element,
   );
 
+  const main = make("main", { tabindex: -1 }, steps, middle, aside);
+
+  /** Once the reader has selected an event, the arrow keys move from there. */
+  function takeKeys() {
+    if (!main.contains(document.activeElement)) main.focus({ preventScroll: true });
+  }
+
   function showDetails() {
     aside.replaceChildren(details(known, view, actions, hooks));
     slider.value = String(view.at);
@@ -219,35 +243,25 @@ function eventsPage(element, page, hooks, signal) {
     "=": () => zoom(ZOOM),
     "-": () => zoom(1 / ZOOM),
     "?": () => dialog.showModal(),
-    v: () => actions.select(focus),
+    v: () => show(focus),
   };
   document.addEventListener(
     "keydown",
     (event) => {
-      const isTyping =
-        event.target instanceof Element &&
-        event.target.closest(
-          "input:not([type=range], [type=checkbox]), textarea, select, dialog, .history, .player",
-        );
-      if (
-        isTyping ||
-        event.defaultPrevented ||
-        event.ctrlKey ||
-        event.metaKey ||
-        event.altKey ||
-        !keys[event.key]
-      )
-        return;
+      // The keys that the browser does not use work wherever the page is scrolled to.
+      const part = event.key.length === 1 ? document.documentElement : main;
+      if (!keys[event.key] || event.defaultPrevented || !isKeyFor(event, part)) return;
       event.preventDefault();
       keys[event.key]();
     },
     { signal },
   );
 
-  const bars = runBars(known, actions.select);
+  const bars = runBars(known, show, showMissing);
   // At first, the history has only the operations on the key that the violation is about.
   const named = known.scene.operations.find(({ proves }) => proves === "named");
-  const operations = historyView(bars, keyWord(named?.key), known.scene["focus-ns"]);
+  const around = events[known.after(known.scene["around-ns"])]?.event ?? 0;
+  const operations = historyView(bars, keyWord(named?.key), around, runGaps(known));
   const seen = part("What clients saw", true, operations.element);
   // If clients saw the violation, their operations explain it best.
   const isOfClients = known.scene["is-seen"] && bars.some((bar) => bar.proof !== "");
@@ -257,7 +271,7 @@ function eventsPage(element, page, hooks, signal) {
     runHeading(page, known, show),
     ...(hooks.hasPlayer ? [] : [player([page.animation], { onSeek }, signal)]),
     ...(isOfClients ? [seen] : []),
-    make("main", {}, steps, middle, aside),
+    main,
     ...(isOfClients ? [] : [seen]),
     ...noticed(
       (page.run.notices ?? []).map(

@@ -1,8 +1,7 @@
 // The page of a counterexample: a sequence diagram with one row for each step, and below it the
 // states of all nodes after the current step. `scene/steps.rs` describes its data.
 
-import { draw, make, moment } from "./dom.js";
-import { marked } from "./head.js";
+import { draw, isKeyFor, make, moment } from "./dom.js";
 import { fieldsAfter, isInGap } from "./state.js";
 
 /** @typedef {import("./data.js").StepRow} StepRow */
@@ -32,7 +31,7 @@ export function stepsView(scene, { rows, states }, signal) {
       make("b", {}, String(row.number ?? "end")),
       make("time", {}, `${moment(row["at-ns"])} s`),
       ...(row.repeats ? [make("em", { class: "repeats" }, "repeats")] : []),
-      make("span", {}, ...marked(row.action)),
+      make("span", {}, row.action),
     ),
   );
   const drawings = rows.map((row, index) => stepDrawing(row, index, laneWidth));
@@ -51,6 +50,8 @@ export function stepsView(scene, { rows, states }, signal) {
   );
   const text = make("p", { class: "current-step", "aria-live": "polite" });
   const table = make("div", { class: "states", tabindex: 0 });
+  const attributes = { class: "steps", "aria-label": "The steps", tabindex: -1 };
+  const element = make("section", attributes, diagram, text, table);
 
   /** @param {number} index */
   function select(index) {
@@ -65,7 +66,7 @@ export function stepsView(scene, { rows, states }, signal) {
     const name = number === null ? "The end" : `Step ${number}`;
     const title = make("strong", {}, `${name}${label ? `, ${label}` : ""}: `);
     const lasting = conditions.map(({ lane, text }) => `${names[lane]} ${text}`).join("; ");
-    text.replaceChildren(title, ...marked(sentence), lasting && ` Meanwhile, ${lasting}.`);
+    text.replaceChildren(title, sentence, lasting && ` Meanwhile, ${lasting}.`);
 
     const isKnown = states.length > 0 && !isInGap(scene["state-gaps-ns"], ns);
     table.hidden = !isKnown;
@@ -93,9 +94,11 @@ export function stepsView(scene, { rows, states }, signal) {
   };
   /** @param {KeyboardEvent} event */
   const onKey = (event) => {
-    if (!targets[event.key] || event.ctrlKey || event.metaKey || event.altKey) return;
-    event.preventDefault();
+    if (!targets[event.key] || !isKeyFor(event, element)) return;
+    const before = current;
     select(targets[event.key]());
+    // Beyond the first and the last step, the key scrolls the page.
+    if (current !== before) event.preventDefault();
   };
   document.addEventListener("keydown", onKey, { signal });
 
@@ -105,7 +108,7 @@ export function stepsView(scene, { rows, states }, signal) {
   signal.addEventListener("abort", () => resized.disconnect());
 
   select(last);
-  return make("section", { class: "steps", "aria-label": "The steps" }, diagram, text, table);
+  return element;
 }
 
 /**
