@@ -1,7 +1,6 @@
 // The book: its contents, and the text around the animation of a lesson.
 
 import { make } from "../page/dom.js";
-import { marked } from "../page/head.js";
 import { linkTo } from "./address.js";
 
 /**
@@ -29,6 +28,11 @@ import { linkTo } from "./address.js";
 /** @param {string} id */
 const piece = (id) => /** @type {any} */ (document.getElementById(id));
 
+/** Formats the names between backticks as code. @param {string} text */
+function marked(text) {
+  return text.split("`").map((part, index) => (index % 2 === 1 ? make("code", {}, part) : part));
+}
+
 /** Lists the lessons: those of the book with their chapters. @param {Lesson[]} lessons */
 export function contents(lessons) {
   for (const { name, part, title, about, chapter } of lessons) {
@@ -43,7 +47,13 @@ export function contents(lessons) {
   }
   piece("contents").hidden = lessons.length === 0;
   // A narrow window has no room for them beside the lesson.
-  piece("contents").open = matchMedia("(min-width: 1000px)").matches;
+  const fold = () => (piece("contents").open = matchMedia("(min-width: 1000px)").matches);
+  fold();
+  piece("contents").onclick = (/** @type {{ target: Element }} */ { target }) => {
+    if (!target.closest("a[href^='#']")) return;
+    fold();
+    scrollTo(0, 0);
+  };
 }
 
 /**
@@ -71,7 +81,9 @@ export function introduce(lesson, { lessons: all, program }) {
       .flatMap((part, index) => (index % 2 === 1 ? make("em", {}, part) : marked(part)));
     piece(id).replaceChildren(...(text ? [make("b", {}, lead), ...parts] : []));
   };
-  write("problem", "", lesson.intro || lesson.about);
+  // A scenario's `about` is plain text.
+  if (lesson.intro) write("problem", "", lesson.intro);
+  else piece("problem").textContent = lesson.about;
   write("naive", `Without ${lesson.subject}: `, lesson.naive);
   write("rule", "The rule: ", lesson.rule);
   const chapter = `Chapter ${lesson.chapter} of Unmesh Joshi, Patterns of Distributed Systems. `;

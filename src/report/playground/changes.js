@@ -18,7 +18,7 @@
  *
  * @typedef {{ about: string, system: { kind: string }, without: string[], faults: Fault[], nemesis:
  *   unknown[] | string, network: { messages?: Message[] }, ablations: { off: string[] }[],
- *   failure?: object, lesson?: object }} Scenario
+ *   failure?: object, lesson?: { with?: unknown[], without?: unknown[] } }} Scenario
  */
 
 /** @param {string} path @param {unknown} value */
@@ -140,4 +140,24 @@ function plain(value) {
   return Object.entries(value)
     .map(([key, inner]) => `${key} ${plain(inner)}`)
     .join(", ");
+}
+
+/** The keys of a scenario that cannot make a caption of its lesson false. */
+const HARMLESS = ["name", "about", "expect", "lesson"];
+
+/** The steps of a scenario's lesson as text; empty if it has none. @param {Scenario} scenario */
+export function captionsOf({ lesson }) {
+  const steps = [...(lesson?.with ?? []), ...(lesson?.without ?? [])];
+  return steps.length > 0 ? JSON.stringify(steps) : "";
+}
+
+/**
+ * The keys in which two scenarios differ, and which may change their runs.
+ * @param {Record<string, unknown>} one
+ * @param {Record<string, unknown>} other
+ */
+export function changedKeys(one, other) {
+  return Object.keys({ ...one, ...other }).filter(
+    (key) => !HARMLESS.includes(key) && JSON.stringify(one[key]) !== JSON.stringify(other[key]),
+  );
 }

@@ -8,7 +8,7 @@ import { make } from "../page/dom.js";
 import { show } from "../page/main.js";
 import { player } from "../page/player.js";
 import { addressOf, placeAt } from "./address.js";
-import { changesAt, switched, troubles } from "./changes.js";
+import { captionsOf, changedKeys, changesAt, switched, troubles } from "./changes.js";
 import { Editor } from "./editor.js";
 import { Engine, unpacked } from "./engine.js";
 import { contents, introduce } from "./book.js";
@@ -24,7 +24,7 @@ const byId = (id) => /** @type {any} */ (document.getElementById(id));
 const catalog = await new Response(unpacked(byId("catalog").textContent)).json();
 const lessons = new Map(catalog.lessons.map((lesson) => [lesson.name, lesson]));
 const engine = new Engine(byId("program").textContent, byId("worker").textContent);
-const editor = new Editor(byId("json"), byId("mistake"), (text) => go({ ...current, text }));
+const editor = new Editor(byId("json"), byId("mistake"), edit);
 
 /**
  * @typedef {{ name: string, text?: string, side?: number }} Place a scenario's name, its text if it
@@ -41,6 +41,11 @@ const editor = new Editor(byId("json"), byId("mistake"), (text) => go({ ...curre
  *   scenario?: Scenario }}
  */
 let current = { name: catalog.first };
+/**
+ * The latest version of this scenario whose lesson had its captions.
+ * @type {typeof current | undefined}
+ */
+let captioned;
 /**
  * The patterns that were off since this scenario was chosen: their switches stay where they are.
  * @type {Set<string>}
@@ -60,10 +65,12 @@ let staged = { digests: "", ends: new AbortController() };
  * Runs a scenario and shows what happened.
  *
  * @param {Place} place
- * @param {{ set?: string[], keep?: boolean, from?: number }} [how] options that change the
- *   scenario; whether the address follows; the time from which the animation plays
+ * @param {{ set?: string[], keep?: boolean, from?: number, isTyped?: boolean }} [how] options that
+ *   change the scenario; whether the address follows; the time from which the animation plays;
+ *   whether the text is from the editor
+ * @returns {Promise<void>}
  */
-async function go({ name, text, side }, { set = [], keep = true, from = 0 } = {}) {
+async function go({ name, text, side }, { set = [], keep = true, from = 0, isTyped = false } = {}) {
   running.abort();
   const { signal } = (running = new AbortController());
   document.body.classList.add("running");
@@ -84,23 +91,24 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0 } = {}
   /** @type {RunPage[]} */
   const runs = lesson ? shown.runs : [shown];
   const data = runs[runs.length - 1];
+  /** @type {Scenario} */
+  const scenario = JSON.parse(data.scenario ?? "");
+  if (name !== captioned?.name) captioned = undefined;
+  // An option drops the captions. They are true again once the visitor has taken its change back.
+  if (set.length > 0 && captioned && changedKeys(captioned.scenario ?? {}, scenario).length === 0)
+    return go({ name, text: captioned.text, side }, { isTyped });
   if (set.length > 0) text = data.scenario;
   const before = selected()?.run.verdict ?? "";
   if (name !== current.name) touched.clear();
   // The switch may have moved while the simulator ran.
   if (name === current.name && keep) side = current.side;
-  current = {
-    name,
-    text,
-    side: lesson && side,
-    data,
-    runs,
-    scenario: JSON.parse(data.scenario ?? ""),
-  };
+  current = { name, text, side: lesson && side, data, runs, scenario };
+  if (captionsOf(scenario)) captioned = current;
   if (!outline) current.shown = shown;
   if (keep) await remember(from, signal);
   if (signal.aborted) return;
-  editor.show(text ?? data.scenario ?? "");
+  if (isTyped) editor.blame(null);
+  else editor.show(text ?? data.scenario ?? "");
   introduce(lesson, catalog);
   stage(
     runs.map(({ animation }) => animation),
@@ -112,6 +120,36 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0 } = {}
   tell(set.length > 0 ? difference(before, selected()?.run.verdict ?? "") : "");
   settle();
 }
+
+/** Runs the text of the editor. @param {string} text */
+function edit(text) {
+  const set = outdatesCaptions(text) ? ["lesson.with=[]", "lesson.without=[]"] : [];
+  return go({ ...current, text }, { set, isTyped: true });
+}
+
+/**
+ * Whether an edit changes the run of a shipped lesson and keeps its captions, which may then be
+ * false. The captions in a user's own file are theirs to keep up to date.
+ * @param {string} text
+ */
+function outdatesCaptions(text) {
+  if (isOwn() || captioned?.name !== current.name) return false;
+  try {
+    const [before, after] = [captioned.text ?? captioned.data?.scenario ?? "", text].map((json) =>
+      JSON.parse(json),
+    );
+    // A lesson has captions for the run with all patterns too.
+    const changed = changedKeys(before, after).filter(
+      (key) => key !== "without" || !hasAllPatterns(text),
+    );
+    return changed.length > 0 && captionsOf(before) === captionsOf(after);
+  } catch {
+    return false; // elara says what is wrong with it
+  }
+}
+
+/** Whether the scenario is the user's own file. */
+const isOwn = () => current.name === catalog.first && catalog.own !== null;
 
 /** The scenario of a place, for a request. @param {Place} place */
 function sourceOf({ name, text }) {
@@ -127,8 +165,11 @@ function settle() {
   byId("controls").inert = byId("stage").inert = false;
 }
 
-/** The side of a lesson that is shown. It opens with its pattern at work. */
-const sideNow = () => current.side ?? 0;
+/**
+ * The side of a lesson that is shown. A shipped one opens with its pattern at work, and a user's
+ * file with the run that it describes.
+ */
+const sideNow = () => current.side ?? Number(isOwn());
 /** The run that the animation shows. */
 const selected = () => current.runs?.[current.runs.length > 1 ? sideNow() : 0];
 
@@ -155,7 +196,7 @@ function stage(animations, digests, from) {
     history.replaceState(history.state, "", await addressOf(current));
   };
   /** @type {import("../page/player.js").PlayerOptions} */
-  const options = { from, choices, onAction, onSwitch, hasKeyboard: () => !byId("details").open };
+  const options = { from, choices, onAction, onSwitch };
   if (current.text !== undefined) {
     const label = `Back to the ${subject ? "lesson" : "scenario"}`;
     options.exit = make("button", { type: "button", click: startOver }, label);
@@ -323,7 +364,14 @@ async function redraw() {
 /** What can be changed about the run that is shown. */
 function controls() {
   const { name, text, data, scenario } = current;
-  if (!data || !scenario) return;
+  for (const id of ["save", "share", "seed", "earlier", "later"]) byId(id).disabled = !data;
+  const hadCaptions = !isOwn() || captioned !== undefined;
+  byId("uncaptioned").hidden = !scenario?.lesson || captionsOf(scenario) !== "" || !hadCaptions;
+  if (!data || !scenario) {
+    for (const id of ["about", "patterns", "troubles"]) byId(id).replaceChildren();
+    byId("scenario").value = byId("seed").value = "";
+    return;
+  }
   // The keyboard stays in the group that has made the change, and on its button if that is still
   // there.
   const focused = document.activeElement;
@@ -449,9 +497,13 @@ async function visit() {
     choices.selected = {};
     introduce(lessons.get(place.name), catalog);
     stage([], [], 0);
+    editor.show("");
+    controls();
+    redraw();
   }
   if (place) return go(place, { keep: false, from });
   tell("A part of this address was lost on its way. Ask for it again, or choose a scenario.", true);
+  controls();
   settle();
 }
 
