@@ -66,6 +66,7 @@ fn long_scene(events: u64) -> Scene {
 
     let length = events * interval;
     let operation = |index: u64| SceneOperation {
+        name: None,
         lane: 7 + index as usize % 40,
         request: RequestId { session: 1, sequence: index },
         key: Value::Int(1),

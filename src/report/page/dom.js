@@ -94,7 +94,8 @@ export function firstWhere(length, holds) {
  * @param {string} text
  */
 export function sentence(text) {
-  return /^[a-z]+-?\d|^[\w-]+[./=]\S/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1);
+  const isName = /^[a-z]+-?\d|^[\w-]+[./=]\S/.test(text);
+  return isName ? text : text.charAt(0).toUpperCase() + text.slice(1);
 }
 
 /**

@@ -47,9 +47,9 @@ const fn is_landmark(event: &Event) -> bool {
     }
 }
 
-/// The widest ranges around these positions of a list that have at most `most` items in all, besides
-/// the positions themselves if these are more. Three quarters of each are before its position. The
-/// ranges are in order, and do not touch each other.
+/// The widest ranges around these positions of a list that have at most `most` items in all, or
+/// only the positions if these are more. Three quarters of each are before its position. The ranges
+/// are in order, and do not touch each other.
 pub(super) fn surroundings(positions: &[usize], length: usize, most: usize) -> Vec<Range<usize>> {
     let mut positions = positions.to_vec();
     positions.sort_unstable();
@@ -82,8 +82,8 @@ pub(super) fn surroundings(positions: &[usize], length: usize, most: usize) -> V
 }
 
 impl Window {
-    /// The complete parts around the `moments`, which are positions in the trace, the most important
-    /// one first. If the user has `chosen` a position, the moments get only a few events.
+    /// The complete parts around the `moments`, which are positions in the trace, the most
+    /// important first. If the user has `chosen` a position, the moments get only a few events.
     pub fn around(length: usize, moments: &[usize], chosen: Option<usize>) -> Self {
         let moments = &moments[..moments.len().min(MOMENTS_MAX)];
         let main = if chosen.is_some() { chosen.as_slice() } else { moments };
