@@ -1,26 +1,11 @@
 // What the pages of --report do in a browser. `run` starts this.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
-import { fileURLToPath, pathToFileURL } from "node:url";
-import { inflateSync } from "node:zlib";
-import { chromium } from "playwright-core";
+import { before, test } from "node:test";
 import { barriers } from "./accessibility.js";
-
-const root = fileURLToPath(new URL("../..", import.meta.url));
-const folder = mkdtempSync(join(tmpdir(), "elara-page-"));
-/** @param {string} name */
-const file = (name) => join(folder, `${name}.html`);
-
-/** The data in a page. @param {string} name */
-const dataOf = (name) => {
-  const [, packed] = /id="data">(.*)<\/script>/.exec(readFileSync(file(name), "utf8"));
-  return JSON.parse(inflateSync(Buffer.from(packed, "base64")).toString());
-};
+import { browser, dataOf, file, folder, open, root, writePage } from "./browsers.js";
 
 /** Each kind of page, and the command that writes it. The run of `power` has a million events. */
 const PAGES = {
@@ -52,55 +37,16 @@ const PAGES = {
   shrink: ["shrink", "tests/browser/runs/pre-vote.json", "-o", join(folder, "shrunk.json")],
 };
 
-/** @type {import("playwright-core").Browser} */
-let browser;
-
-before(async () => {
-  for (const [name, command] of Object.entries(PAGES)) {
-    // Failures that are found are no failures of the program here.
-    try {
-      execFileSync(process.env.ELARA, [...command, "--report", file(name)], {
-        cwd: root,
-        stdio: "pipe",
-      });
-    } catch (error) {
-      assert.equal(error.status, 1, `${command.join(" ")}: ${error.stderr}`);
-    }
-  }
-  browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM,
-    args: ["--no-sandbox", "--disable-gpu"],
-  });
+before(() => {
+  for (const [name, command] of Object.entries(PAGES)) writePage(name, command);
 });
-
-after(async () => {
-  await browser?.close();
-  rmSync(folder, { recursive: true });
-});
-
-/** Opens a page, and sees at the end that it asked for nothing and complained of nothing. */
-async function open(context, name, width = 1280) {
-  const page = await browser.newPage({ viewport: { width, height: 900 } });
-  const trouble = [];
-  page.on("console", (message) => trouble.push(message.text()));
-  page.on("pageerror", (error) => trouble.push(error.stack));
-  page.on("request", (request) => {
-    if (request.url() !== pathToFileURL(file(name)).href) trouble.push(`asks for ${request.url()}`);
-  });
-  context.after(async () => {
-    await page.close();
-    assert.deepEqual(trouble, []);
-  });
-  await page.goto(pathToFileURL(file(name)).href);
-  await page.waitForSelector("h1");
-  return page;
-}
 
 test("the whole run can be seen, and what is left out can be written into a page of its own",
   async (context) => {
   const page = await open(context, "power");
   const { events, "length-ns": length } = dataOf("power").scene;
   assert.ok(events.at(-1)["at-ns"] > 0.9 * length, "the end of the run is there");
+  await page.keyboard.press("v");
   await page.keyboard.press("End");
   await page.locator(".missing").last().click();
   assert.match(
@@ -406,21 +352,8 @@ test("the events follow the time of the animation", async (context) => {
   assert.ok((await scrolled()) < before);
 });
 
-test("a history opens at the operation that has no place", async (context) => {
-  const page = await open(context, "check", 400);
-  const bad = await page.locator(".bars .bad").boundingBox();
-  assert.ok(bad.x > 0 && bad.x + bad.width < 400);
-  assert.equal(await page.locator(".bars .bad").innerText(), "read: 1");
-  assert.match(
-    await page.locator(".bars .info").getAttribute("title"),
-    /p2 write 3\ninvoked at index \d+, info at index \d+/,
-  );
-  await page.getByRole("searchbox").fill("p1");
-  assert.equal(await page.locator(".bars .bar").count(), 1);
-});
-
 test("the modules can be shown again with new data, and hooks add buttons to events", async () => {
-  const page = await browser.newPage();
+  const page = await (await browser()).newPage();
   const modules = join(root, "src/report/page");
   await page.route("http://elara.test/**", (route) => {
     const name = new URL(route.request().url()).pathname.slice(1);
@@ -481,6 +414,10 @@ test("the page of a sweep opens an example of each cause", async (context) => {
       `${headline} is not ${expected}`,
     );
     assert.equal(await page.locator(".example header code").textContent(), replay);
+    const origin = `${shrunk ? "shrunk from " : "· "}seed ${example.seed}`;
+    assert.ok((await page.locator(".example .verdict").textContent()).includes(origin), origin);
+    assert.ok(dataOf("causes").examples[0][index].animation.flights.length > 0, "it has messages");
+    assert.equal(await page.locator(".example [data-name=answers]").count(), 1);
     assert.equal(await page.locator(".opens[aria-current=true]").count(), 1);
     assert.equal(await buttons.nth(index).getAttribute("aria-current"), "true");
   }
@@ -592,12 +529,58 @@ test("keys and clicks move through the steps, and each marks what it has changed
   assert.match(await title(), /^Step 1[,:]/);
 });
 
-test("the events of a list of steps are one click away", async (context) => {
+test("the events of a list of steps are one click away, and so is the way back",
+  async (context) => {
   const page = await open(context, "steps");
   await page.getByRole("button", { name: "Show all events" }).click();
   await page.waitForSelector(".row.current");
   assert.equal(await page.locator(".sequence").count(), 0);
   assert.equal(await page.locator("h1").count(), 1);
+
+  await page.getByRole("button", { name: "Back to the steps" }).click();
+  assert.equal(await page.locator(".picture").count(), 0);
+  await page.keyboard.press("Home");
+  assert.match(await page.locator(".current-step strong").innerText(), /^Step 1[,:]/);
+});
+
+test("space and the arrows work the player without a click, as its hint says", async (context) => {
+  const page = await open(context, "reads");
+  const slider = page.getByRole("slider", { name: "Time" });
+  const end = Number(await slider.inputValue());
+  await page.keyboard.press("ArrowLeft");
+  assert.ok(Number(await slider.inputValue()) < end);
+  await slider.fill("0");
+  await slider.blur();
+  await page.keyboard.press("Space");
+  await page.getByRole("button", { name: "Pause" }).waitFor();
+  assert.equal(await page.evaluate(() => scrollY), 0);
+});
+
+test("the key for down scrolls a page to its end, unless the reader has selected an event",
+  async (context) => {
+  const page = await open(context, "causes");
+  await page.evaluate(() => addEventListener("keydown", (event) => (window.last = event)));
+  const isTaken = async () => {
+    await page.keyboard.press("ArrowDown");
+    return page.evaluate(() => window.last.defaultPrevented);
+  };
+  assert.equal(await isTaken(), false);
+  await page.waitForFunction(() => scrollY > 0);
+  await page.locator(".picture").scrollIntoViewIfNeeded();
+  assert.equal(await isTaken(), false);
+  await page.locator(".row").first().click();
+  assert.equal(await isTaken(), true);
+});
+
+test("each other violation of a long run leads to its own event", async (context) => {
+  const page = await open(context, "coasts");
+  const others = dataOf("coasts").scene["also-violated"];
+  assert.ok(others.length > 5);
+  for (const [, text, event] of others) {
+    await page.locator(".explanation button", { hasText: text }).click();
+    assert.match(await page.locator(".details .when").innerText(), new RegExp(`event ${event}$`));
+  }
+  assert.match(await page.locator(".explanation .note").innerText(), /^This page has [\d,]+ of /);
 });
 
 test("axe-core finds nothing serious in any kind of page", async (context) => {

@@ -4,13 +4,12 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { after, before, test } from "node:test";
+import { copyFileSync, readdirSync, statSync } from "node:fs";
+import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { inflateSync } from "node:zlib";
-import { chromium } from "playwright-core";
 import { barriers } from "./accessibility.js";
+import { browser as launch, folder } from "./browsers.js";
 
 const file = process.env.PLAYGROUND;
 const servers = [];
@@ -32,16 +31,7 @@ async function serve(args, cwd) {
 }
 process.on("exit", () => servers.forEach((server) => server.kill()));
 
-/** @type {import("playwright-core").Browser} */
-let browser;
-
-before(async () => {
-  browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM,
-    args: ["--no-sandbox", "--disable-gpu"],
-  });
-});
-after(() => browser?.close());
+const browser = await launch();
 
 /**
  * Opens the playground, and sees at the end that it asked for nothing and complained of nothing.
@@ -314,7 +304,7 @@ test("labels have room in each lesson, and random clicks give no error", async (
     await page.goto(`${address}#${name}~off`);
     await page.waitForSelector(`[aria-current][href="#${name}"]`, { state: "attached" });
     await settled(page);
-    const labels = await badLabels(page);
+    const labels = [...(await badLabels(page)), ...(await coveredLinks(page))];
     await lever(page).click();
     problems.push(...[...labels, ...(await badLabels(page))].map((label) => `${name}: ${label}`));
     for (let count = index % clickEvery === 0 ? 1 + below(5) : 0; count > 0; count--) {
@@ -422,9 +412,8 @@ test("a lesson opens with its pattern at work, though the visitor leaves the fir
 
 test("a user's file opens and can be changed, and the page tells when the server is gone",
   async (context) => {
-  const [folder, name] = [mkdtempSync(`${tmpdir()}/elara-`), "my 100%=~.json"];
+  const name = "my 100%=~.json";
   copyFileSync("../../scenarios/without/durable-vote.json", `${folder}/${name}`);
-  context.after(() => rmSync(folder, { recursive: true }));
   const page = await open(context, "", 1280, { site: await serve([name], folder) });
   assert.equal(await verdict(page), "violation");
   await page.getByRole("switch", { name: "durable-vote" }).click();
@@ -446,12 +435,13 @@ test("a user's file opens and can be changed, and the page tells when the server
   await page.getByText("The simulator does not answer").waitFor();
 });
 
-test("a user's lesson opens with its pattern at work, and follows an edit of its captions",
+test("a user's lesson opens with the run of its file, and follows an edit of its captions",
   async (context) => {
   const page = await open(context, "", 1280, {
     site: await serve(["heartbeat.json"], "../../scenarios/lessons"),
   });
-  await page.waitForSelector("#stage .player[data-verdict=ok]");
+  assert.equal(await verdict(page), "violation");
+  await lever(page).click();
   await page.getByRole("button", { name: "Edit as text" }).click();
   const text = await page.locator("textarea").inputValue();
   await page.locator("textarea").fill(text.replace('"caption": "', '"caption": "Edited. '));
@@ -551,6 +541,90 @@ test("what is wrong with the text is shown under its line", async (context) => {
   await settled(page);
   assert.equal(await page.locator("#seed").inputValue(), "5");
 });
+
+test("a run that was saved with the switch off opens with it off", async (context) => {
+  const page = await open(context, "#heartbeat~off");
+  await act(page, page.locator(".plug"));
+  const download = page.waitForEvent("download");
+  await button(page, "Save scenario").click();
+  await (await download).saveAs(`${folder}/saved.json`);
+
+  const again = await open(context, "", 1280, { site: await serve(["saved.json"], folder) });
+  assert.equal(await lever(again).getAttribute("aria-checked"), "false");
+  assert.equal(await verdict(again), await verdict(page));
+});
+
+test("an address without a run leaves nothing to save, and nothing of the run before",
+  async (context) => {
+  const page = await open(context, "#west-coast");
+  await page.evaluate(() => (location.hash = "#raft"));
+  await page.waitForSelector("#notice.wrong");
+  assert.ok(await button(page, "Save scenario").isDisabled());
+  assert.equal(await page.locator(".trouble").count(), 0);
+  await page.goBack();
+  await page.waitForSelector("#stage .player");
+  assert.ok(await button(page, "Save scenario").isEnabled());
+});
+
+test("a changed run says why it lacks the lesson's captions, which return with the old run",
+  async (context) => {
+  const page = await open(context, "#heartbeat");
+  const first = await caption(page);
+  const expectCaptions = async (hasThem) => {
+    await page.waitForSelector("#uncaptioned", { state: hasThem ? "hidden" : "visible" });
+    await settled(page);
+    assert.equal((await caption(page)) === first, hasThem);
+  };
+  await act(page, button(page, "the next seed"));
+  await expectCaptions(false);
+  await act(page, button(page, "the seed before"));
+  await expectCaptions(true);
+
+  await button(page, "Edit as text").click();
+  const text = await page.locator("textarea").inputValue();
+  const edited = text.replace(/"heartbeat": "\w+"/, '"heartbeat": "77ms"');
+  assert.notEqual(edited, text);
+  await page.locator("textarea").fill(edited);
+  await expectCaptions(false);
+  assert.equal(await page.locator("textarea").inputValue(), edited);
+  const shared = await open(context, new URL(page.url()).hash);
+  assert.ok(await shared.locator("#uncaptioned").isVisible());
+  await page.locator("textarea").fill(text);
+  await expectCaptions(true);
+});
+
+test("on a narrow screen, a lesson that is chosen from the list is in view", async (context) => {
+  const page = await open(context, "", 390);
+  await page.locator("#contents summary").click();
+  await page.getByRole("link", { name: "pre-vote", exact: true }).click();
+  await page.getByRole("heading", { name: "pre-vote" }).waitFor();
+  await settled(page);
+  const { y, height } = await page.locator("#stage [data-name=cluster]").boundingBox();
+  assert.ok(y > 0 && y + height <= 800, `the cluster is at ${y}`);
+});
+
+test("a click on the cross of a link heals that link, though links cross there",
+  async (context) => {
+  const page = await open(context, "#gossip-dissemination");
+  await press(page, "ArrowRight", 6);
+  const title = page.locator("[data-name=cluster] title", { hasText: "between n1 and n4 is cut" });
+  const cross = title.locator("xpath=../following-sibling::*[1]");
+  const { x, y, width, height } = await cross.boundingBox();
+  await act(page, { click: () => page.mouse.click(x + width / 2, y + height / 2) });
+  assert.match(await caption(page), /^The link n1–n4 is healed/);
+});
+
+/** The buttons of links whose middle belongs to another element. */
+const coveredLinks = (page) =>
+  page.locator(".target.cut").evaluateAll((buttons) =>
+    buttons.flatMap((button) => {
+      button.scrollIntoView({ block: "center" });
+      const { x, y, width, height } = button.getBoundingClientRect();
+      // A message in flight may pass over it.
+      const all = document.elementsFromPoint(x + width / 2, y + height / 2);
+      const top = all.find((element) => !element.closest(".dots"));
+      return top === button ? [] : [`"${button.title}" is covered`];
+    }));
 
 // WebAssembly is another platform, while the server is the program itself.
 if (file)
