@@ -94,6 +94,7 @@ fn summary(ComparedRun { label, run, explanation }: ComparedRun<'_>) -> RunSumma
         _ if !explanation.violation.is_empty() => {
             format!("{} ({})", explanation.violation, explanation.checker)
         }
+        _ if run.difference.is_some() => "the run is not deterministic".to_owned(),
         RunVerdict::Ok => "all checks passed".to_owned(),
         _ => match run.unknown_because.first() {
             Some(why) => format!("unknown: {why}"),

@@ -181,6 +181,7 @@ fn section_index(actions: &[u64], ns: u64) -> usize {
 /// The last caption: the verdict. Without a violation, the outcome of the last action precedes it.
 fn verdict(script: &Script<'_>, frame: usize) -> Caption {
     let verdict = match (script.run.verdict, &*script.scene.violation) {
+        (_, "") if script.run.difference.is_some() => "The run is not deterministic",
         (RunVerdict::Ok, _) if script.first_action().is_some() => {
             match script.run.overview.answer_within {
                 Some(_) => {

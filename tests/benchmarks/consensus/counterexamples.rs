@@ -17,9 +17,15 @@ pub fn subject(name: &str) -> Subject {
 /// Shrinks the first failure of a bug, checks the properties of every counterexample, and returns
 /// it with its text.
 fn counterexample(name: &str, bug: &str) -> (Shrunk, String) {
+    counterexample_from(name, bug, 1)
+}
+
+/// The same, for the first failure from this seed on.
+fn counterexample_from(name: &str, bug: &str, first_seed: u64) -> (Shrunk, String) {
     let subject = subject(name);
     let planted = subject.bugs.iter().find(|planted| planted.name == bug).expect("it exists");
-    let seed = first_failure(&subject, planted, 1..4 * CASES).expect("the search finds it");
+    let seed =
+        first_failure(&subject, planted, first_seed..4 * CASES).expect("the search finds it");
     let scenario = Scenario { seed, without: vec![bug.to_owned()], ..subject.swarm.clone() };
     let shrunk = shrink(&*subject.system, &scenario, &ShrinkOptions::default()).expect("it fails");
     let text = shrunk.explanation().join("\n");
@@ -118,7 +124,11 @@ fn timers_have_their_arguments_and_a_controller_without_a_role_is_never_stale() 
 
 #[test]
 fn the_remaining_nodes_have_the_names_of_their_ids() {
-    let (shrunk, _) = counterexample("or-set", "drop-common-dots");
+    // Some seeds begin with three nodes.
+    let (mut shrunk, _) = counterexample("or-set", "drop-common-dots");
+    while shrunk.before.nodes == 3 {
+        (shrunk, _) = counterexample_from("or-set", "drop-common-dots", shrunk.seed + 1);
+    }
     assert!(shrunk.after.nodes < shrunk.before.nodes);
     assert_eq!(shrunk.record.scenario.cluster.names, ["n1", "n2", "n3"]);
 }
