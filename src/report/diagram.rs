@@ -57,7 +57,7 @@ fn last_frame(run: &RunReport, scene: &Scene) -> Picture {
     let mut canvas = Canvas::default();
     let width = 2 * (Animation::WIDTH + EDGE);
 
-    let mut bottoms = [heading(run, scene, &mut canvas, width) + 10; 2];
+    let mut bottoms = [heading(scene, &mut canvas, width) + 10; 2];
     for panel in &animation.panels {
         let column = usize::from(!["cluster", "answers"].contains(&panel.name));
         let x = 10 + (Animation::WIDTH + EDGE) * column as i32;
@@ -139,13 +139,13 @@ fn needs_overview(scene: &Scene) -> bool {
 }
 
 /// Writes the title and the violation. Returns the position of the last line.
-fn heading(run: &RunReport, scene: &Scene, canvas: &mut Canvas, width: i32) -> i32 {
+fn heading(scene: &Scene, canvas: &mut Canvas, width: i32) -> i32 {
     let mut y = EDGE + 10;
     canvas.text((EDGE, y), ("step dim", 13), Anchor::Start, &scene.title);
 
     let headline = match scene.verdict {
         _ if !scene.violation.is_empty() => format!("{} ({})", scene.violation, scene.checker),
-        _ if run.difference.is_some() => "The run is not deterministic".into(),
+        _ if scene.has_difference => "The run is not deterministic".into(),
         RunVerdict::Ok => "All checks passed".into(),
         RunVerdict::Unknown => "The verdict is unknown".into(),
         RunVerdict::Violation => "A check fails".into(),

@@ -85,8 +85,8 @@ impl Serialize for RunPage<'_> {
         }
         #[derive(Serialize)]
         struct Data<'a> {
-            heading: Heading,
             run: &'a RunReport,
+            heading: Heading,
             scene: SceneData<'a>,
             animation: Animation,
             metrics: Vec<Vec<String>>,
@@ -166,12 +166,12 @@ pub struct ComparePage<'a> {
 /// The data of the page of a sweep.
 #[derive(Serialize)]
 pub struct SweepPage<'a> {
+    /// The result for each scenario.
+    sweep: &'a [SweepReport],
     /// The verdict on all sweeps together, if there are several.
     heading: Option<Heading>,
     /// The verdict on each.
     headings: Vec<Heading>,
-    /// The result for each scenario.
-    sweep: &'a [SweepReport],
     /// For each scenario, the [`RunPage`] of each cause's example as JSON, in the order of the
     /// causes. Empty if the runs are not at hand.
     examples: &'a [Vec<Box<RawValue>>],

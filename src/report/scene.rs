@@ -51,6 +51,9 @@ pub struct Scene {
     pub mistake_ns: Option<u64>,
     /// The verdict.
     pub verdict: RunVerdict,
+    /// Whether a repetition of the run has differed from it.
+    #[serde(skip)]
+    pub has_difference: bool,
     /// Whether the verdict was expected, in a few words.
     pub expectation: String,
     /// The steps that led to the violation, if there was one.
@@ -246,6 +249,7 @@ impl Scene {
             focus_ns: focus,
             mistake_ns: mistake.map(|step| step.at.as_nanos()),
             verdict: run.verdict,
+            has_difference: run.difference.is_some(),
             expectation: expectation(run),
             explanation: steps.collect(),
             steps: None,

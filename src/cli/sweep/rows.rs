@@ -134,9 +134,9 @@ impl RowFile {
 
 #[derive(Serialize)]
 struct Document<'a> {
-    verdict: &'static str,
     #[serde(flatten)]
     report: &'a SweepReport,
+    verdict: &'static str,
     rows: SweepRows<'a>,
 }
 

@@ -31,7 +31,7 @@ impl Heading {
         };
 
         let mut warnings = run.variations.as_ref().map(VariationReport::lines).unwrap_or_default();
-        let other = scene.also_violated.first().map(|(_, text)| text);
+        let other = scene.also_violated.first().map(|(_, text, _)| text);
         let violation = [&scene.violation].into_iter().chain(other).find(|text| !text.is_empty());
         let text = match violation {
             Some(text) if run.verdict == RunVerdict::Violation => text.clone(),

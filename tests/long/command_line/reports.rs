@@ -131,7 +131,10 @@ fn reports(scenario: &Scenario, checker: &str) -> Vec<String> {
             CaseRole::Later,
             Some(ShrinkBudget { runs: 0, ..ShrinkBudget::default() }),
         )
-        .expect_err("it fails"),
+        .expect_err("it fails")
+        .split_inclusive(' ')
+        .filter(|word| !word.starts_with("ELARA_DIGEST="))
+        .collect(),
     ]
 }
 

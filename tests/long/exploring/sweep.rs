@@ -389,7 +389,7 @@ fn coverage_points_that_no_run_reached_are_named_and_doubts_are_grouped() {
 pub(super) static COUNTERS: LazyLock<Arc<Description>> =
     LazyLock::new(|| counters_description().into());
 
-/// A system that is itself broken: its seventh cluster cannot be built.
+/// A system that is itself broken: its seventh cluster cannot be built. The first seed has two.
 #[derive(Default)]
 struct Broken(AtomicU64);
 
@@ -405,7 +405,7 @@ impl System for Broken {
 }
 
 #[test]
-#[should_panic(expected = "the run of seed 7 panicked: out of order")]
+#[should_panic(expected = "the run of seed 6 panicked: out of order")]
 fn a_panic_of_elara_itself_ends_the_sweep_and_names_the_seed() {
     let options = SweepOptions { pool: pool(1), ..with_seeds("1000000") };
     let _ = sweep(&Broken::default(), &scenario(), &options);
