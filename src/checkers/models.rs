@@ -54,6 +54,18 @@ pub enum RequiredState<T> {
     Depends,
 }
 
+/// The line on which an operation of unknown outcome ends.
+pub(crate) const NEVER: usize = usize::MAX;
+
+/// An operation that [`reduce`](SequentialSpecification::reduce) has kept.
+#[derive(Clone, Debug)]
+pub struct KeptOperation {
+    /// Its index among the operations of the history.
+    pub index: usize,
+    /// Its answer in the reduced history, if it is known.
+    pub answer: Option<Value>,
+}
+
 /// An operation that has not taken effect yet.
 #[derive(Clone, Copy, Debug)]
 pub struct RemainingOperation<'a> {
@@ -154,6 +166,19 @@ pub trait SequentialSpecification: fmt::Debug {
         let _ = (state, lookahead);
         false
     }
+
+    /// A part of the history that is linearizable from the state `initial` exactly if the whole is.
+    /// `history` lists all operations in the order of invocation, and the result keeps that order.
+    /// `None` is always correct. The search stores each state whole, so without this its cost grows
+    /// with the square of a history in which the state keeps growing.
+    fn reduce<'a>(
+        &self,
+        initial: &Self::State,
+        history: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+    ) -> Option<Vec<KeptOperation>> {
+        let _ = (initial, history);
+        None
+    }
 }
 
 /// The same object with another initial state.
@@ -207,6 +232,14 @@ impl SequentialSpecification for WithInitialState<'_> {
         lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
     ) -> bool {
         self.specification.is_dead_end(state, lookahead)
+    }
+
+    fn reduce<'a>(
+        &self,
+        initial: &Value,
+        history: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+    ) -> Option<Vec<KeptOperation>> {
+        self.specification.reduce(initial, history)
     }
 }
 

@@ -15,7 +15,9 @@
 //!
 //! Deciding it takes exponential time in the worst case (Gibbons and Korach 1997), but real
 //! histories have little concurrency. `checkers/histories/ordering.rs` describes how the search
-//! handles the rest.
+//! handles the rest. Before a search to the end of a history, the models of sets and queues
+//! [leave out](crate::models::SequentialSpecification::reduce) the elements that cannot change the
+//! verdict.
 //!
 //! [`check`] checks a whole recorded history. [`Linearizability`] checks a history of any length
 //! online, with the same search: it decides one segment after another, and keeps only the

@@ -47,8 +47,6 @@ mod recording;
 mod search;
 
 pub(super) use explain::{LongestOrder, describe};
-pub(super) use frontier::ProgramOrder;
-#[cfg(test)]
-use frontier::RealTime;
+pub(super) use frontier::{ProgramOrder, RealTime};
 pub(super) use recording::{Call, Failures, Recording, prefix};
 pub(super) use search::{Configuration, Search};

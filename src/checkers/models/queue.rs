@@ -1,8 +1,10 @@
 //! A queue, first in, first out.
 
+mod reduction;
+
 use elara_base::history::{Operation, Value};
 
-use crate::models::{Effect, RemainingOperation, SequentialSpecification};
+use crate::models::{Effect, KeptOperation, RemainingOperation, SequentialSpecification};
 
 const ENQUEUE: &str = "enqueue";
 const DEQUEUE: &str = "dequeue";
@@ -69,6 +71,14 @@ impl SequentialSpecification for Queue {
                 && next.is_required
                 && is_blocked(next, state.elements(), &lookahead)
         })
+    }
+
+    fn reduce<'a>(
+        &self,
+        initial: &Value,
+        history: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+    ) -> Option<Vec<KeptOperation>> {
+        if initial.elements().is_empty() { reduction::reduce(&history()) } else { None }
     }
 }
 

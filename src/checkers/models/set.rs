@@ -1,8 +1,12 @@
 //! A set of values.
 
+mod reduction;
+
 use elara_base::history::{Operation, Value, functions};
 
-use crate::models::{Effect, RemainingOperation, RequiredState, SequentialSpecification};
+use crate::models::{
+    Effect, KeptOperation, RemainingOperation, RequiredState, SequentialSpecification,
+};
 
 const ADD: &str = "add";
 const REMOVE: &str = "remove";
@@ -99,6 +103,14 @@ impl SequentialSpecification for Set {
             let Some(answer) = read.answer.and_then(sorted) else { return false };
             is_impossible(read, answer.elements(), state.elements(), &lookahead)
         })
+    }
+
+    fn reduce<'a>(
+        &self,
+        initial: &Value,
+        history: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+    ) -> Option<Vec<KeptOperation>> {
+        Some(reduction::reduce(initial.elements(), &history()))
     }
 }
 

@@ -10,9 +10,9 @@ use elara_base::primitives::sorted::sort_by_key;
 use elara_base::primitives::time::Instant;
 
 use crate::histories::ordering::{
-    Call, Configuration, Failures, LongestOrder, Recording, Search, describe, prefix,
+    Call, Configuration, Failures, LongestOrder, RealTime, Recording, Search, describe, prefix,
 };
-use crate::models::SequentialSpecification;
+use crate::models::{KeptOperation, NEVER, RemainingOperation, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryVerdict, SearchOptions};
 use crate::{Evidence, Violation};
 
@@ -21,6 +21,9 @@ use crate::{Evidence, Violation};
 const FIRST_ROUND_STEPS: u64 = 1 << 12;
 /// The step budget to find the longest legal order for an explanation.
 const EXPLAIN_STEPS: u64 = 1 << 12;
+/// An explanation of more operations than this shows the reduced history. The states of the whole
+/// one would be large, and [`EXPLAIN_STEPS`] might not reach its end.
+const EXPLAINED_WHOLE_MAX: usize = 1 << 9;
 /// The number of start configurations to try for an explanation.
 const STARTS_MAX: usize = 8;
 /// The maximum number of failed writes in the evidence. Only writes of the value that was read are
@@ -58,7 +61,47 @@ pub fn holds<S: SequentialSpecification + ?Sized>(
 ) -> Option<bool> {
     let calls = Recording::from_history(history, specification).calls;
     let starts = [initial_configuration(specification)];
-    Search::starting_at(specification, &starts, &calls, None).run(options.steps)
+    search_for_verdict(specification, &starts, &calls).run(options.steps)
+}
+
+/// A search that decides whether the calls have a legal order. It may leave some of them out.
+fn search_for_verdict<'a, S: SequentialSpecification + ?Sized>(
+    specification: &'a S,
+    starts: &[Configuration<S::State>],
+    calls: &[Call],
+) -> Search<'a, S, RealTime> {
+    let reduced = reduced(specification, starts, calls);
+    Search::starting_at(specification, starts, reduced.as_deref().unwrap_or(calls), None)
+}
+
+/// The calls that [`SequentialSpecification::reduce`] keeps; `None` if it does not apply.
+fn reduced<S: SequentialSpecification + ?Sized>(
+    specification: &S,
+    starts: &[Configuration<S::State>],
+    calls: &[Call],
+) -> Option<Vec<Call>> {
+    let [start] = starts else { return None };
+    if !start.linearized.is_empty() {
+        return None;
+    }
+
+    let mut history = || {
+        let operations = calls.iter().map(|call| RemainingOperation {
+            operation: &call.operation,
+            answer: call.answer.as_ref().map(|answer| &answer.value),
+            is_required: call.answer.is_some(),
+            span: (call.line, call.answer.as_ref().map_or(NEVER, |answer| answer.line)),
+        });
+        operations.collect()
+    };
+    let to_call = |kept: KeptOperation| {
+        let mut call = calls[kept.index].clone();
+        if let Some((answer, value)) = call.answer.as_mut().zip(kept.answer) {
+            answer.value = value;
+        }
+        call
+    };
+    Some(specification.reduce(&start.state, &mut history)?.into_iter().map(to_call).collect())
 }
 
 /// Checks recorded operations. Only the order of their lines counts, not their times.
@@ -115,7 +158,7 @@ pub(super) fn find_orders<S: SequentialSpecification + ?Sized>(
 ) -> HistoryVerdict {
     let searches = segments.iter().map(|segment| {
         let Segment { calls, starts, .. } = segment;
-        (segment, Search::starting_at(specification, starts, calls, None))
+        (segment, search_for_verdict(specification, starts, calls))
     });
     let mut searching: Vec<_> = searches.collect();
 
@@ -176,11 +219,14 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     let steps = steps.saturating_mul(2).max(EXPLAIN_STEPS);
     let last = shortest_prefix(specification, segment, steps);
     let calls = prefix(&segment.calls, last);
+    let is_long = calls.len() > EXPLAINED_WHOLE_MAX;
+    let reduced = if is_long { reduced(specification, &segment.starts, &calls) } else { None };
+    let shown = reduced.as_ref().unwrap_or(&calls);
 
     // Choose the start that explains most of the operations.
     let orders = segment.starts.iter().take(STARTS_MAX).map(|start| {
         let is_remaining = |call: &&Call| start.linearized.binary_search(&call.line).is_err();
-        let remaining: Vec<Call> = calls.iter().filter(is_remaining).cloned().collect();
+        let remaining: Vec<Call> = shown.iter().filter(is_remaining).cloned().collect();
         let from = Configuration { state: start.state.clone(), linearized: Vec::new() };
         let mut search = Search::starting_at(specification, &[from], &remaining, None);
         search.find_longest(EXPLAIN_STEPS);
@@ -211,6 +257,15 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
         evidence.extend(segment.recent.iter().rev().map(Call::evidence));
         let settled = segment.settled;
         evidence.push(format!("after the first {settled} operations, the state is {state}").into());
+    }
+    if shown.len() < calls.len() {
+        let note = format!(
+            "the violation shows in {} of {} operations; below, states and answers have only \
+             the elements that matter",
+            shown.len(),
+            calls.len()
+        );
+        evidence.push(note.into());
     }
     evidence.extend(longest.evidence(|later, earlier| ends_before(earlier, later)));
 
@@ -265,8 +320,7 @@ fn last_needed_failure<S: SequentialSpecification + ?Sized>(
         let mut calls = calls.to_vec();
         calls.extend(pending[index..].iter().map(|(call, _)| call.clone()));
         sort_by_key(&mut calls, |call| call.line);
-        let mut search = Search::starting_at(specification, starts, &calls, None);
-        search.run(steps) != Some(false)
+        search_for_verdict(specification, starts, &calls).run(steps) != Some(false)
     };
 
     let last_needed = (0..pending.len()).take_while(is_needed).last()?;
@@ -287,18 +341,48 @@ fn shortest_prefix<S: SequentialSpecification + ?Sized>(
     steps: u64,
 ) -> usize {
     let Segment { calls, starts, .. } = segment;
-    let answers = calls.iter().filter_map(|call| call.answer.as_ref());
-    let mut lines: Vec<usize> = answers.map(|answer| answer.line).collect();
-    lines.sort_unstable();
-
-    let has_no_order = |last: usize| {
-        let mut search = Search::starting_at(specification, starts, &prefix(calls, last), None);
-        search.run(steps) == Some(false)
+    let answer_lines = |calls: &[Call]| {
+        let answers = calls.iter().filter_map(|call| call.answer.as_ref());
+        let mut lines: Vec<usize> = answers.map(|answer| answer.line).collect();
+        lines.sort_unstable();
+        lines
     };
-    // The whole segment is known to have no legal order, so its last answer needs no search.
-    let shortest = lines[..lines.len() - 1].partition_point(|&last| !has_no_order(last));
-    lines[shortest]
+    let has_no_order = |calls: &[Call], last: usize| {
+        search_for_verdict(specification, starts, &prefix(calls, last)).run(steps) == Some(false)
+    };
+
+    // The result is in `lines[low..=high]`. The whole segment is known to have no legal order, so
+    // its last answer needs no search.
+    let lines = answer_lines(calls);
+    let end = lines.len() - 1;
+    let mut low = 0;
+    let mut high = end;
+
+    // The reduced history is cheap to bisect, and mostly fails on the same line. So begin there,
+    // and widen the range until it holds the result.
+    if let Some(reduced) = reduced(specification, starts, calls) {
+        let guesses = answer_lines(&reduced);
+        let guess = guesses.get(guesses.partition_point(|&last| !has_no_order(&reduced, last)));
+        high = guess.map_or(end, |guess| lines.partition_point(|line| line < guess));
+        low = high;
+
+        let mut reach = 1;
+        while low > 0 && has_no_order(calls, lines[low - 1]) {
+            high = low - 1;
+            low = high.saturating_sub(reach);
+            reach *= 2;
+        }
+        while high < end && !has_no_order(calls, lines[high]) {
+            low = high + 1;
+            high = end.min(high + reach);
+            reach *= 2;
+        }
+    }
+    lines[low + lines[low..high].partition_point(|&last| !has_no_order(calls, last))]
 }
+
+#[cfg(test)]
+mod reduction_tests;
 
 #[cfg(test)]
 mod tests {

@@ -7,12 +7,11 @@
 use elara_base::primitives::sorted::SortedMap;
 
 use crate::histories::ordering::recording::Call;
+use crate::models::NEVER;
 
 /// The lines of the history on which an operation is invoked and answered, in this order.
 type Span = (usize, usize);
 
-/// A line after the end of the history.
-const NEVER: usize = usize::MAX;
 /// [`Frontier::lookahead`] returns at least this many required operations beyond those that may be
 /// next, if there are enough.
 const LOOKAHEAD: usize = 32;
