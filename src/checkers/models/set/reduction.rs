@@ -27,8 +27,9 @@ use crate::models::{KeptOperation, NEVER, RemainingOperation};
 /// The lines on which an operation is invoked and answered.
 type Span = (usize, usize);
 
-/// One lost element proves a violation. This many are kept, for the explanation.
-const LOST_MAX: usize = 8;
+/// One lost element proves a violation. This many are kept, for the explanation, which may visit
+/// each subset of them.
+const LOST_MAX: usize = 4;
 
 /// The operations that concern one element, in the order of invocation.
 #[derive(Default)]
@@ -77,7 +78,7 @@ impl<'a> Elements<'a> {
             } else if element.is_listed_twice {
                 return vec![id];
             } else if element.fits_every_order(reads) {
-                continue;
+                // It can be inserted into any legal order of the others.
             } else if element.is_lost(reads) {
                 lost.push(id);
             } else if element.removes.is_empty() {
