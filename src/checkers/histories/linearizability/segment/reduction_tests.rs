@@ -64,18 +64,18 @@ fn operation(function: &'static str, value: impl Into<Value>) -> Operation {
 }
 
 /// Checks that the reduction changes neither the verdict nor the first answer without an order.
-fn compare(model: Model<'_>, calls: Vec<Call>) -> bool {
+fn compare(model: Model<'_>, calls: &[Call]) -> bool {
     let starts = vec![initial_configuration(model)];
     let whole = |calls: &[Call]| Search::starting_at(model, &starts, calls, None).run(u64::MAX);
     let text = || calls.iter().map(describe).collect::<Vec<_>>();
-    let verdict = search_for_verdict(model, &starts, &calls).run(u64::MAX);
-    assert_eq!(verdict, whole(&calls), "{:#?}", text());
+    let verdict = search_for_verdict(model, &starts, calls).run(u64::MAX);
+    assert_eq!(verdict, whole(calls), "{:#?}", text());
 
     if verdict == Some(false) {
         let starts = starts.clone();
-        let segment = Segment { calls: calls.clone(), starts, settled: 0, recent: Vec::new() };
+        let segment = Segment { calls: calls.to_vec(), starts, settled: 0, recent: Vec::new() };
         let last = shortest_prefix(model, &segment, u64::MAX);
-        let around = [last - 1, last].map(|line| whole(&prefix(&calls, line)));
+        let around = [last - 1, last].map(|line| whole(&prefix(calls, line)));
         assert_eq!(around, [Some(true), Some(false)], "{:#?}", text());
     }
     verdict == Some(true)
@@ -104,7 +104,7 @@ fn compare_on_samples(
             }
         }
         if calls.iter().any(|call| call.answer.is_some()) {
-            legal += u32::from(compare(model, calls));
+            legal += u32::from(compare(model, &calls));
         }
     }
     assert!((cases / 5..cases * 4 / 5).contains(&legal), "{legal} of {cases} are legal");
@@ -147,7 +147,7 @@ fn elements_may_together_contradict_an_empty_dequeue() {
     let script = Script::new().invoke(1, operation("enqueue", 1)).ok(1, 1).invoke(2, dequeue());
     let script = script.invoke(1, operation("enqueue", 2)).ok(1, 2).invoke(1, dequeue()).ok(1, 1);
     let script = script.ok(2, Value::Nil).invoke(1, dequeue()).ok(1, 2);
-    assert!(!compare(&Queue, Recording::from_history(&script.recorded(), &Queue).calls));
+    assert!(!compare(&Queue, &Recording::from_history(&script.recorded(), &Queue).calls));
 }
 
 /// The search decides a long history in few steps, and explains a wrong last answer.
