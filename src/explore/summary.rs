@@ -66,7 +66,8 @@ pub struct SweepReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub stopped: Option<Stopped>,
-    /// The number of seeds of the range that were run, and the run without actions if it has failed.
+    /// The number of seeds of the range that were run, and the run without actions if it has
+    /// failed.
     pub runs: u64,
     /// Runs without violations.
     pub ok: u64,

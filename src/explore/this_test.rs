@@ -91,7 +91,8 @@ pub(crate) fn missing_options_notice() -> Option<&'static str> {
     }
 }
 
-/// The options of `cargo test` that select the target, the features and the profile of this program.
+/// The options of `cargo test` that select the target, the features and the profile of this
+/// program.
 ///
 /// No environment variable has them. But for the program `PROFILE/deps/NAME-HASH`, Cargo notes them
 /// in `PROFILE/.fingerprint/PACKAGE-HASH/test-KIND-NAME.json`.

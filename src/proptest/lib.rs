@@ -95,9 +95,9 @@ pub fn cases_of(file: &str) -> Cases {
 /// The strategy of [`cases`].
 ///
 /// # Panics
-/// At the end of a test that has passed all its cases, if a sweep with the same runs would not pass:
-/// for example, if no case has reached some [`sometimes`](elara::Cluster::sometimes) of a system.
-/// Also if no case was checked, or if the test has ignored a failed check.
+/// At the end of a test that has passed all its cases, if a sweep with the same runs would not
+/// pass: for example, if no case has reached some [`sometimes`](elara::Cluster::sometimes) of a
+/// system. Also if no case was checked, or if the test has ignored a failed check.
 #[derive(Debug)]
 #[must_use]
 pub struct Cases {

@@ -318,7 +318,7 @@ mod tests {
         let name = r#"name="coast election-safety""#;
         assert!(xml.contains(name), "{xml}");
         assert!(xml.contains(r#"<error type="not-deterministic""#), "{xml}");
-        assert!(xml.contains(r#"<failure type="sweep" message="2 of "#), "{xml}");
+        assert!(xml.contains(r#"message="Not deterministic: "#), "{xml}");
     }
 
     #[test]

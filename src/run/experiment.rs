@@ -39,7 +39,8 @@ use crate::notices::forbids_client_kills;
 use crate::report::RunReport;
 
 /// The seed whose run has no fault and no action, if the scenario [has one](has_quiet_seed). Few
-/// other seeds have such a run, so an `eventually` that needs an action would fail only now and then.
+/// other seeds have such a run, so an `eventually` that needs an action would fail only now and
+/// then.
 pub const QUIET_SEED: u64 = 0;
 
 /// Whether a swarm draws all actions of a scenario, so that [`QUIET_SEED`] can leave them out.

@@ -161,8 +161,8 @@ pub fn run_until(
     run_valid(system, scenario, options, stop)
 }
 
-/// Like [`run_until`], for a replay. It records everything needed to explain a failure, so the nodes
-/// print their output and hit their breakpoints only once (twice if the sandbox must first
+/// Like [`run_until`], for a replay. It records everything needed to explain a failure, so the
+/// nodes print their output and hit their breakpoints only once (twice if the sandbox must first
 /// initialise their lazy statics). If the trace overflows, the run is repeated without a trace.
 ///
 /// # Errors

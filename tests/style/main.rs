@@ -37,7 +37,7 @@ fn the_files_of_the_page_begin_with_a_comment_and_have_short_lines() {
         let path = entry.expect("an entry").path();
         let text = fs::read_to_string(&path).expect("a text");
         let shown = path.display();
-        if !["// ", "/* ", "<!DOCTYPE"].iter().any(|begin| text.starts_with(begin)) {
+        if !["// ", "//! ", "/* ", "<!DOCTYPE"].iter().any(|begin| text.starts_with(begin)) {
             problems.push(format!("{shown}: opens without a comment: say why it is as it is"));
         }
 

@@ -138,8 +138,8 @@ fn shard(part: &ShardReport) -> Shard {
     part.report.shard.unwrap_or(Shard::WHOLE)
 }
 
-/// Keeps the merged report from passing if this shard has too few checked runs. Otherwise the runs of
-/// the other shards could outnumber its unknown ones.
+/// Keeps the merged report from passing if this shard has too few checked runs. Otherwise the runs
+/// of the other shards could outnumber its unknown ones.
 fn propagate_shard_failure(merged: &mut SweepReport, part: &ShardReport) {
     if !merged.as_expected() {
         return;

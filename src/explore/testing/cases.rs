@@ -30,8 +30,8 @@ pub enum CaseRole {
     Later,
 }
 
-/// Runs a scenario with its own seed, as a sweep would. The result is ok, unknown, or has only known
-/// failures. Without a `budget`, a failure is only named, and neither explained nor saved.
+/// Runs a scenario with its own seed, as a sweep would. The result is ok, unknown, or has only
+/// known failures. Without a `budget`, a failure is only named, and neither explained nor saved.
 ///
 /// # Errors
 /// The message of the failed test: for a violation, for nodes that are not deterministic, or for a

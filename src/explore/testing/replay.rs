@@ -60,8 +60,8 @@ impl Replay {
         Some(Self::Seed(seed, variable(DIGEST_VARIABLE)))
     }
 
-    /// Makes the run. `scenario` gives that of the test with a seed, and may run the nodes for that.
-    /// Only the first case of a test goes on with similar runs.
+    /// Makes the run. `scenario` gives that of the test with a seed, and may run the nodes for
+    /// that. Only the first case of a test goes on with similar runs.
     ///
     /// # Errors
     /// The message of the failed test.
@@ -119,9 +119,9 @@ fn check_seed(
 
     if digest.is_none() {
         let text = format!(
-            "{SEED_VARIABLE} is set, so only seed {seed} has run. It passes; but after any change of \
-             the code it is another run, so this shows no fix; for that, replay the saved file with \
-             {RECORD_VARIABLE}"
+            "{SEED_VARIABLE} is set, so only seed {seed} has run. It passes; but after any change \
+             of the code it is another run, so this shows no fix; for that, replay the saved file \
+             with {RECORD_VARIABLE}"
         );
         print_notice(name, &text);
     } else if role == CaseRole::First {

@@ -162,7 +162,10 @@ export function explanation(known, select, missing) {
     element.append(make("details", {}, title, make("ul", {}, ...evidence)));
   }
   if (element.childElementCount === 0)
-    element.append(make("h2", {}, "No violation"), make("p", {}, "No checker found one in this run."));
+    element.append(
+      make("h2", {}, "No violation"),
+      make("p", {}, "No checker found one in this run."),
+    );
   if (run.held.length > 0) element.append(checked(run));
   const shown = events.length - Number(violation >= 0);
   if (shown < scene["trace-length"]) {

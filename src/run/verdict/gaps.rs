@@ -19,8 +19,9 @@ pub const NO_UPDATE: &str = "no update was acknowledged before the recovery phas
 
 const NO_FAULT: &str = "the nemesis injected no fault";
 
-/// Adds a reason for each gap: coverage points that were not reached, checkers that could not decide
-/// or are required but vacuous, unbound roles, faults that had no effect, and missing final reads.
+/// Adds a reason for each gap: coverage points that were not reached, checkers that could not
+/// decide or are required but vacuous, unbound roles, faults that had no effect, and missing final
+/// reads.
 pub fn add(report: &mut RunReport, scenario: &Scenario, outcome: &Outcome, overview: &Overview) {
     let unreached = overview.required_but_not_reached.iter().map(|point| {
         format!("the run never reached {point}, a coverage point that the scenario requires")

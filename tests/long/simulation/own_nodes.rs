@@ -71,10 +71,8 @@ fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     let message = failure_of(|| expect_ok_on(&counters::counters(), &counters::scenario(), 1..=30));
     assert!(message.contains("(never-twice)"), "{message}");
     assert!(message.contains("loses 1 sector that it had not synced"), "{message}");
-    assert!(
-        message.contains(" cargo test -p elara simulation::own_nodes::a_failing_run_of_ones_own"),
-        "{message}"
-    );
+    assert!(message.contains(" cargo test -p elara --test long "), "{message}");
+    assert!(message.contains(" simulation::own_nodes::a_failing_run_of_ones_own"), "{message}");
 
     let file = saved_file(&message);
     let run = replay_on(&counters::counters(), file);

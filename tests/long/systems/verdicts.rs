@@ -293,7 +293,7 @@ fn the_default_scenario_is_long_enough_for_nodes_that_count_ticks() {
 fn a_test_fails_if_all_its_timed_runs_are_unknown() {
     let cluster = slow_starters().set("duration=1s").set("calm=100ms");
     let message = failure_of(|| cluster.expect_ok(1..=48));
-    assert_says(&message, " runs with timed faults are unknown; ");
+    assert_says(&message, " runs with timed faults are unknown.");
 
     // A few may be unknown by chance. Their faults were not survived.
     let few = summary(&cluster, &cluster.scenario(), 12);
@@ -377,7 +377,7 @@ fn a_repair_after_minutes_passes_and_one_after_hours_is_named() {
     assert!(!tested.contains("the timer"), "{tested}");
     cluster.expect_ok(1..=16);
 
-    let message = failure_of(|| keepers(HOURS, Duration::MAX).expect_ok(1..=16));
+    let message = failure_of(|| keepers(HOURS, Duration::MAX).expect_ok(1..=64));
     assert_says(&message, "'s timer Repair is due only at 36000 s");
 }
 
@@ -491,11 +491,16 @@ fn the_summary_names_what_is_declared_but_has_not_happened() {
     for part in [
         "nodes that are lost for good",
         "lasting cuts",
-        "`cache` off",
+        "the setting `cache`: read by no node",
         "the invariant `all-or-none`",
     ] {
         assert_says(&tested, part);
     }
+
+    let reader = Cluster::of(2, |config| Count(config.is_on("cache").into()));
+    let reader = reader.switch("cache").always("true", |_| true);
+    let scenario = changes[..2].iter().fold(reader.scenario(), |old, new| old.set(new).unwrap());
+    assert_says(&summary(&reader, &scenario, 8), "`cache` off");
 }
 
 /// Relies on silence between `Down` and the next `Up`.

@@ -1,11 +1,11 @@
 //! Actions: typed inputs that the seed draws for a node, such as a leader transfer.
 //!
 //! Scenarios name an action by its `Debug` text, as they name a timer. Its type needs no parser for
-//! that: the user's generator is only ever called with one of [`DRAWS`] numbered random streams, and
-//! a text is found by trying the first [`SEARCHED_DRAWS`] in order. The name of an action that none
-//! of those yields ends with the number of its stream, as in `Put(7777) #88123`. An action that the
-//! generator no longer yields, for example because the shrinker has removed the node that it names,
-//! cannot happen.
+//! that: the user's generator is only ever called with one of [`DRAWS`] numbered random streams,
+//! and a text is found by trying the first [`SEARCHED_DRAWS`] in order. The name of an action that
+//! none of those yields ends with the number of its stream, as in `Put(7777) #88123`. An action
+//! that the generator no longer yields, for example because the shrinker has removed the node that
+//! it names, cannot happen.
 
 use std::fmt::Debug;
 
@@ -17,8 +17,8 @@ use crate::primitives::names::interned;
 use crate::primitives::random::{Purpose, Stream};
 use crate::primitives::sorted::SortedMap;
 
-/// The number of random streams with which a generator is called. Names are interned, so this bounds
-/// the memory of a long search whose actions are all different.
+/// The number of random streams with which a generator is called. Names are interned, so this
+/// bounds the memory of a long search whose actions are all different.
 const DRAWS: u64 = 1 << 20;
 
 /// The streams among which a text is searched. More would slow down each run of such actions.

@@ -31,8 +31,9 @@ struct Element<'a> {
     is_dequeued_twice: bool,
 }
 
-/// The dequeues that found the queue empty, and the operations on the elements that are kept. `None`
-/// if the elements cannot be told apart from each other, or from the answer of an empty queue.
+/// The dequeues that found the queue empty, and the operations on the elements that are kept.
+/// `None` if the elements cannot be told apart from each other, or from the answer of an empty
+/// queue.
 pub(super) fn reduce(history: &[RemainingOperation<'_>]) -> Option<Vec<KeptOperation>> {
     let mut elements: SortedMap<&Value, Element<'_>> = SortedMap::new();
     let mut empty_dequeues = Vec::new();

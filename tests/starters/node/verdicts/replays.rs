@@ -120,7 +120,7 @@ fn a_failure_without_faults_and_actions_is_shrunk_and_replayed_like_any_other() 
 fn the_name_of_a_thread_is_not_taken_for_that_of_the_test() {
     let test = || {
         support::failure_of(|| {
-            counters("threaded", |_, _| {}).always("false", |_| false).expect_ok(1..=1)
+            counters("threaded", |_, _| {}).always("false", |_| false).expect_ok(1..=1);
         })
     };
     for builder in [thread::Builder::new().name("worker".to_owned()), thread::Builder::new()] {
