@@ -250,7 +250,10 @@ impl Scene {
             mistake_ns: mistake.map(|step| step.at.as_nanos()),
             verdict: run.verdict,
             has_difference: run.difference.is_some(),
-            expectation: expectation(run),
+            expectation: match run.difference {
+                Some(_) => "not as expected".to_owned(),
+                None => expectation(run),
+            },
             explanation: steps.collect(),
             steps: None,
             contradiction: explanation.and_then(Explanation::remarks).unwrap_or_default(),
