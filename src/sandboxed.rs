@@ -88,7 +88,9 @@ impl SandboxedCode<'_> {
                 history.latest_escapes = escapes;
             }
         });
-        if let Some(path) = state_file.filter(|_| may_crash(planned)) {
+        if let Some(path) = state_file
+            && may_crash(planned)
+        {
             return Err(RunError::new(state_outside(&path)));
         }
         result.map(|()| has_drawn)

@@ -93,8 +93,9 @@ fn with_shared_events(
     // If the other run shows the effects of an input, this one must too.
     let steps = explanation.steps.iter().chain(&added);
     let shown = steps.flat_map(|step| step.events.iter().copied()).collect();
-    for step in added.iter_mut().filter(|_| other.lists_inputs) {
-        if let Some(input) = step.events.first().and_then(|number| run.recording.event(*number))
+    for step in &mut added {
+        if other.lists_inputs
+            && let Some(input) = step.events.first().and_then(|number| run.recording.event(*number))
             && matches!(input.fact, Fact::Delivered { .. } | Fact::TimerFired { .. })
         {
             step.effects = timed::effects(input, &shown, &renderer);
@@ -169,7 +170,9 @@ fn without_violation(
     let renderer = Renderer { versioned, ..Renderer::new(run, words, end) };
     let mut steps = step::of_selection(&selection, &renderer);
     steps.retain(|step| !step.is_wrong());
-    if let Some(played) = run.overview.played.steps.as_ref().filter(|_| failed.is_some()) {
+    if failed.is_some()
+        && let Some(played) = &run.overview.played.steps
+    {
         steps = list_passed_steps(played, steps, &selection, &renderer);
     }
     let at = steps.last().map_or(end, |last| last.at.max(end));

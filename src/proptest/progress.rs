@@ -158,7 +158,9 @@ impl Progress {
     }
 
     fn begin_case(&mut self, runner: &TestRunner, successes: u32) -> Result<Arc<()>, String> {
-        if let Some(failure) = self.failure.take().filter(|_| successes > self.successes) {
+        if let Some(failure) = self.failure.take()
+            && successes > self.successes
+        {
             self.has_ended = true;
             return Err(failure.ignored());
         }

@@ -244,7 +244,7 @@ impl Exposure {
 
         for (name, is_read) in config.setting_reads() {
             self.setting_reads.insert(name.to_owned(), is_read.into());
-            if let Some(values) = self.settings.get_mut(name).filter(|_| !is_read) {
+            if !is_read && let Some(values) = self.settings.get_mut(name) {
                 for runs in values.values_mut() {
                     *runs = 0;
                 }

@@ -79,7 +79,11 @@ impl Recurrence {
 /// the first text, list or structure. `None` for another violation.
 #[must_use]
 pub fn panic_words(violation: &ViolationReport) -> Option<String> {
-    let said = violation.found.said.as_ref().filter(|_| violation.property == PANIC)?;
+    if violation.property != PANIC {
+        return None;
+    }
+
+    let said = violation.found.said.as_ref()?;
     let words = said.split(['\n', '"', '[', '{']).next().unwrap_or_default();
     Some(printable_line(masked(words, &[]).trim_end(), QUOTED_MAX))
 }

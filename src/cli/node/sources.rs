@@ -53,8 +53,9 @@ impl Sources {
         let has_file = |file| this_crate.join(file).is_file();
         // Cargo keeps the manifest of a packaged crate under this second name.
         let is_packaged = has_file("Cargo.toml.orig") || !this_crate.ends_with("src/cli");
-        let Some(clone) = this_crate.ancestors().nth(2).filter(|_| !is_packaged) else {
-            return Ok(Self::Registry);
+        let clone = match this_crate.ancestors().nth(2) {
+            Some(clone) if !is_packaged => clone,
+            _ => return Ok(Self::Registry),
         };
         if has_file("Cargo.toml") {
             return Ok(Self::Clone(clone.to_owned()));

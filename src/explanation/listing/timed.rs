@@ -276,9 +276,10 @@ pub(crate) fn effects(
     shown: &SortedSet<u64>,
     renderer: &Renderer<'_>,
 ) -> Vec<String> {
-    let Some(node) = input.node.filter(|_| !renderer.is_lost_message(input)) else {
+    let Some(node) = input.node else { return Vec::new() };
+    if renderer.is_lost_message(input) {
         return Vec::new();
-    };
+    }
 
     let later = renderer.words.index().after(input.number).iter().take(EFFECT_EVENTS_MAX);
     let caused = later

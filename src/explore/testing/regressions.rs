@@ -72,7 +72,9 @@ pub(super) fn check_record(
         return Err(difference);
     }
     let recurrence = Recurrence::in_run(&run, failure);
-    if let Some(recurrence) = recurrence.filter(|_| run.fails()) {
+    if run.fails()
+        && let Some(recurrence) = recurrence
+    {
         let mut lines = explain_run(system, scenario, &mut run);
         if purpose != Purpose::Regression && run.digest == failure.digest {
             lines.push(format!("this is the run that {file} records"));

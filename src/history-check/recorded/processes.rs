@@ -151,7 +151,9 @@ impl Processes {
     pub fn add(&mut self, entry: ParsedEntry) -> Result<HistoryEntry, LineError> {
         let ParsedEntry { line, index, process, phase, mut function, value, others, time, marks } =
             entry;
-        self.times.add(line, process, phase == Phase::Invoke, time.filter(|_| index.is_none()))?;
+        // An `index` states the order, so the entry's time need not agree with it.
+        let checked_time = if index.is_some() { None } else { time };
+        self.times.add(line, process, phase == Phase::Invoke, checked_time)?;
         let index = self.assign_index(line, index)?;
 
         let completed = match phase {

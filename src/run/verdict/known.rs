@@ -66,6 +66,6 @@ fn matches(
     words: &Words<'_>,
 ) -> bool {
     let said = words.resolve(found.said.as_deref().unwrap_or(&found.message));
-    let place = found.signature.as_deref().filter(|_| *property == PANIC);
+    let place = if *property == PANIC { found.signature.as_deref() } else { None };
     known.matches(property.name, &said, place)
 }

@@ -51,7 +51,8 @@ impl Node for Sender {
 /// The code knows its number of nodes, whatever a scenario says.
 fn broadcast(size: u32, tries: u64, retry_ms: u64) -> Cluster<Sender> {
     let nodes = Nodes::new("peer", size as usize, move |config| {
-        let missing = (1..size).map(NodeId).filter(|_| config.id() == NodeId(0)).collect();
+        let receivers = if config.id() == NodeId(0) { 1..size } else { 0..0 };
+        let missing = receivers.map(NodeId).collect();
         Sender { tries, retry: Duration::from_millis(retry_ms), missing }
     });
     Cluster::new("broadcast", nodes)

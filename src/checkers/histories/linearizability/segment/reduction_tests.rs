@@ -99,7 +99,9 @@ fn compare_on_samples(
         let mut calls = clients.play(operations, &mut below);
 
         for call in calls.iter_mut().filter(|call| call.operation.function == query) {
-            if let Some(answer) = call.answer.as_mut().filter(|_| below(4) == 0) {
+            if let Some(answer) = &mut call.answer
+                && below(4) == 0
+            {
                 answer.value = spoil(&answer.value, below(8) as i64);
             }
         }
