@@ -16,7 +16,7 @@ pub enum Judgement {
     /// It has passed.
     Ok,
     /// No run has failed, but the runs prove too little.
-    Unknown(Doubt),
+    Unknown(UnknownCause),
     /// A run has a new violation, or lacks the expected one.
     Violation,
     /// Two runs of one seed differ.
@@ -25,7 +25,7 @@ pub enum Judgement {
 
 /// Why runs without a failure do not pass. The first variant that applies is reported.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Doubt {
+pub enum UnknownCause {
     /// The sweep has ended before its first run.
     NoRun,
     /// It was interrupted.
@@ -95,40 +95,40 @@ impl SweepReport {
         } else if !self.failures.is_empty() {
             Judgement::Violation
         } else {
-            self.doubt().map_or(Judgement::Ok, Judgement::Unknown)
+            self.unknown_cause().map_or(Judgement::Ok, Judgement::Unknown)
         }
     }
 
-    fn doubt(&self) -> Option<Doubt> {
-        if let Some(doubt) = self.unfinished() {
-            return Some(doubt);
+    fn unknown_cause(&self) -> Option<UnknownCause> {
+        if let Some(cause) = self.unfinished() {
+            return Some(cause);
         }
         if self.untolerated_unknowns().next().is_some() {
             let search = self.exposure.unknown_search();
-            return Some(
-                search.map_or(Doubt::UnknownRuns, |(kind, runs)| Doubt::UnknownSearch(kind, runs)),
-            );
+            return Some(search.map_or(UnknownCause::UnknownRuns, |(kind, runs)| {
+                UnknownCause::UnknownSearch(kind, runs)
+            }));
         }
 
         // A violation that is no failure is a known one, or else the expected one.
         let known: u64 = self.known.values().sum();
         if known > 0 && self.ok == 0 && self.violations <= known {
-            return Some(Doubt::OnlyKnownFailures);
+            return Some(UnknownCause::OnlyKnownFailures);
         }
 
         let unreached = self.unreached();
         let is_whole = self.shard.is_none_or(|shard| shard.of == 1);
-        (is_whole && !unreached.is_empty()).then_some(Doubt::Unreached(unreached))
+        (is_whole && !unreached.is_empty()).then_some(UnknownCause::Unreached(unreached))
     }
 
     /// Why the sweep is unfinished, if it is. One that reaches its time limit is finished.
     #[must_use]
-    pub fn unfinished(&self) -> Option<Doubt> {
+    pub fn unfinished(&self) -> Option<UnknownCause> {
         match self.stopped? {
-            _ if self.all_runs() == 0 => Some(Doubt::NoRun),
-            Stopped::Interrupted => Some(Doubt::Interrupted),
-            Stopped::EmptyShard => Some(Doubt::EmptyShard),
-            Stopped::Error => Some(Doubt::Error),
+            _ if self.all_runs() == 0 => Some(UnknownCause::NoRun),
+            Stopped::Interrupted => Some(UnknownCause::Interrupted),
+            Stopped::EmptyShard => Some(UnknownCause::EmptyShard),
+            Stopped::Error => Some(UnknownCause::Error),
             // Runs without a set-up are unknown, and their reason says more.
             Stopped::Time | Stopped::MaxFailures | Stopped::Setup => None,
         }
@@ -168,7 +168,7 @@ impl SweepReport {
     pub fn headline(&self) -> Headline {
         let text = match self.judgement() {
             Judgement::Ok => return self.headline_of_pass(),
-            Judgement::Unknown(doubt) => self.headline_of_doubt(&doubt),
+            Judgement::Unknown(cause) => self.headline_of_unknown(&cause),
             Judgement::Violation => match self.causes.first() {
                 Some(worst) if worst.example.lacks_violation => {
                     format!("not as expected: {}", self.failure_count())
@@ -185,30 +185,34 @@ impl SweepReport {
         Headline { text, has_caveat: false }
     }
 
-    fn headline_of_doubt(&self, doubt: &Doubt) -> String {
+    fn headline_of_unknown(&self, cause: &UnknownCause) -> String {
         let runs = count_of(self.all_runs(), "run");
-        match doubt {
-            Doubt::NoRun => "unknown, because it ended before the first run".to_owned(),
-            Doubt::Interrupted => format!("unknown, because it was interrupted after {runs}"),
-            Doubt::EmptyShard => "unknown, because a shard ended before its first run".to_owned(),
-            Doubt::Error => format!("unknown, because an error stopped it after {runs}"),
-            Doubt::UnknownSearch(search, runs) => {
+        match cause {
+            UnknownCause::NoRun => "unknown, because it ended before the first run".to_owned(),
+            UnknownCause::Interrupted => {
+                format!("unknown, because it was interrupted after {runs}")
+            }
+            UnknownCause::EmptyShard => {
+                "unknown, because a shard ended before its first run".to_owned()
+            }
+            UnknownCause::Error => format!("unknown, because an error stopped it after {runs}"),
+            UnknownCause::UnknownSearch(search, runs) => {
                 format!("unknown: all {runs} {} are unknown", search.noun())
             }
-            Doubt::UnknownRuns if self.unknown == 0 => {
+            UnknownCause::UnknownRuns if self.unknown == 0 => {
                 "unknown, because of a remembered seed".to_owned()
             }
-            Doubt::UnknownRuns => {
+            UnknownCause::UnknownRuns => {
                 let [unknown, total] =
                     [self.unknown, self.all_runs()].map(with_thousands_separators);
                 format!("unknown: {unknown} of {total} runs were not fully checked")
             }
-            Doubt::OnlyKnownFailures => format!(
+            UnknownCause::OnlyKnownFailures => format!(
                 "unknown: none of {runs} was checked without the known failure `{}`, which may \
                  hide others",
                 self.known.keys().cloned().collect::<Vec<_>>().join("` or `")
             ),
-            Doubt::Unreached(names) => format!(
+            UnknownCause::Unreached(names) => format!(
                 "unknown: `{}` must be true sometimes, but never was in {runs}; try more runs or \
                  other faults",
                 names.join("`, `")

@@ -48,6 +48,7 @@ pub fn save(path: &Path, json: &str) -> io::Result<(PathBuf, bool)> {
 }
 
 /// The path itself; or if it is a folder, the JSON files in it and in its subfolders, sorted.
+/// Hidden files and folders are skipped.
 ///
 /// # Errors
 /// If a folder cannot be read, or there is no such file: a suite that runs nothing must not pass.

@@ -15,7 +15,7 @@ pub struct OperationReport {
     pub ended: Option<u64>,
     /// The process that invoked it.
     pub process: u64,
-    /// What the report calls that process: its name, or `p` and its number.
+    /// The process's label in the report: its name, or `p` and its number.
     pub who: String,
     /// The position of its invocation among the entries.
     pub from: usize,

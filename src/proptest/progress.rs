@@ -33,7 +33,7 @@ thread_local! {
 #[derive(Clone, Debug, Default)]
 pub struct Test(Arc<Mutex<Progress>>);
 
-/// What the cases of a test share.
+/// The shared state of all cases of a property test.
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Progress {

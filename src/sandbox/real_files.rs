@@ -21,7 +21,7 @@ const HIDDEN_FILES: [&str; 2] = ["/proc/cpuinfo", "/proc/self/cgroup"];
 static PROGRAM_FOLDER: LazyLock<Option<PathBuf>> =
     LazyLock::new(|| Some(env::current_exe().ok()?.parent()?.to_owned()));
 
-/// What one call, or all calls of a run, do with a real file.
+/// The kinds of access to a real file, by one call or by all calls of a run.
 #[derive(Clone, Copy, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct FileUse {

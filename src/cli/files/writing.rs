@@ -14,7 +14,7 @@ use crate::files::cannot_write;
 /// The length of a chain of symbolic links at which Linux gives up.
 const LINKS_MAX: usize = 40;
 
-/// What the path of an output leads to.
+/// The resolved target of an output path.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Destination {
     /// A regular file or a folder, which need not exist. The path is absolute and has no links, so

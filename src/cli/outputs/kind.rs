@@ -17,7 +17,7 @@ const HEAD_BYTES: u64 = 64 << 10;
 /// Keys that people seldom write, and elara always does unless the scenario is a recorded failure.
 const DEFAULT_KEYS: [&str; 6] = ["about", "budget", "checks", "coverage", "expect", "ablations"];
 
-/// What an output file holds.
+/// The content type of an output file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Page,

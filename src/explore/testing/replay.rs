@@ -12,7 +12,7 @@ use elara_run::run_explained;
 use elara_run::systems::System;
 use elara_scenario::{Scenario, seed};
 
-use crate::judgement::{Doubt, Judgement};
+use crate::judgement::{Judgement, UnknownCause};
 use crate::seeds::Seeds;
 use crate::summary::SweepReport;
 use crate::testing::regressions::{Purpose, check_record};
@@ -140,7 +140,7 @@ fn check_seed(
 /// Judges some runs of a test. The others may reach its `sometimes`.
 fn check_part(report: &SweepReport) -> Result<(), String> {
     match report.judgement() {
-        Judgement::Ok | Judgement::Unknown(Doubt::Unreached(_)) => Ok(()),
+        Judgement::Ok | Judgement::Unknown(UnknownCause::Unreached(_)) => Ok(()),
         _ => Err(why_not_passed(report)),
     }
 }

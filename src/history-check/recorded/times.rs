@@ -22,13 +22,13 @@ const OVERLAP_DIVISOR: u64 = 10;
 
 /// The time of an entry, and the latest time before it.
 #[derive(Clone, Copy, Debug)]
-struct Moment {
+struct EntryTime {
     line: u64,
     time: u64,
     latest: u64,
 }
 
-impl Moment {
+impl EntryTime {
     fn error(self, cause: &str) -> LineError {
         let Self { line, time, latest } = self;
         let fix = "sort the entries by time, or give each its `index`";
@@ -41,13 +41,13 @@ impl Moment {
 pub(super) struct Times {
     latest: u64,
     /// The pending invocation of each process.
-    invocations: SortedMap<u64, Moment>,
+    invocations: SortedMap<u64, EntryTime>,
     /// The process of the previous entry.
     previous: Option<u64>,
     /// Whether an entry of another process lies between those of some operation.
     is_interleaved: bool,
     /// The first invocation whose operation overlaps an earlier one in time.
-    first_overlap: Option<Moment>,
+    first_overlap: Option<EntryTime>,
 }
 
 impl Times {
@@ -64,7 +64,7 @@ impl Times {
 
         let invoked = self.invocations.remove(&process);
         let Some(time) = time else { return Ok(()) };
-        let now = Moment { line, time, latest: self.latest };
+        let now = EntryTime { line, time, latest: self.latest };
         self.latest = self.latest.max(time);
         if time.saturating_add(REGRESSION_MAX) < now.latest {
             return Err(now.error(""));

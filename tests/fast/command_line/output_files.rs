@@ -1,4 +1,4 @@
-//! What a command does to the files that exist: it replaces only its own earlier outputs.
+//! A command overwrites only its own earlier outputs.
 
 use support::folder::TestFolder;
 use support::program::out;
@@ -91,7 +91,7 @@ fn an_output_does_not_replace_a_file_of_the_user() {
     place.write("n2.log", "2026-01-01 started\n");
 
     for (command, replaced) in [
-        // What the shell makes of `--out *.json`.
+        // The shell's expansion of `--out *.json`.
         ("sweep --out calm.json split.json", "--out would replace calm.json"),
         ("merge --out calm.json split.json", "--out would replace calm.json"),
         ("shrink --out calm.json split.json", "--out would replace calm.json"),

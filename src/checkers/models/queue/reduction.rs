@@ -32,8 +32,7 @@ struct Element<'a> {
 }
 
 /// The dequeues that found the queue empty, and the operations on the elements that are kept.
-/// `None` if the elements cannot be told apart from each other, or from the answer of an empty
-/// queue.
+/// `None` if the elements are not unique, or if one equals the answer of an empty queue.
 pub(super) fn reduce(history: &[RemainingOperation<'_>]) -> Option<Vec<KeptOperation>> {
     let mut elements: SortedMap<&Value, Element<'_>> = SortedMap::new();
     let mut empty_dequeues = Vec::new();
