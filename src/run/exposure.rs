@@ -7,6 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use elara_base::node::script::{STOP_HANDLED, STOP_UNHANDLED};
 use elara_base::node::variant::action_kind;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::system::{Description, OptionKind, OptionValue, SystemConfig};
@@ -410,8 +411,13 @@ impl Exposure {
         missing.extend(never_counted(&self.invariants).map(Part::Invariant));
 
         let unread = never_counted(&self.setting_reads).map(Part::Setting);
-        let omissions =
-            [Omission::of(unread, Reason::NeverRead), Omission::of(missing, Reason::NeverHappened)];
+        let is_covered = |point| self.coverage.contains_key(point);
+        let shutdown = is_covered(STOP_UNHANDLED) && !is_covered(STOP_HANDLED);
+        let omissions = [
+            Omission::of(unread, Reason::NeverRead),
+            Omission::of(missing, Reason::NeverHappened),
+            Omission::of(shutdown.then_some(Part::Shutdown), Reason::NoStopHandler),
+        ];
         omissions.into_iter().flatten().collect()
     }
 

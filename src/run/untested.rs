@@ -66,6 +66,8 @@ pub enum Part {
     Timer(String),
     /// An invariant.
     Invariant(String),
+    /// The code with which an async service ends in good order.
+    Shutdown,
 }
 
 /// Why some parts were not tested.
@@ -109,6 +111,8 @@ pub enum Reason {
     NeverRead,
     /// It was possible, but has not happened.
     NeverHappened,
+    /// No process has listened for the signal that a simulation sends.
+    NoStopHandler,
 }
 
 impl Omission {
@@ -163,6 +167,7 @@ impl fmt::Display for Part {
             Self::Timer(kind) if kind.is_empty() => f.write_str("the nodes' timer"),
             Self::Timer(kind) => write!(f, "the timer `{kind}`"),
             Self::Invariant(name) => write!(f, "the invariant `{name}`"),
+            Self::Shutdown => f.write_str("shutdown code"),
         }
     }
 }
@@ -218,6 +223,10 @@ impl fmt::Display for Omission {
             Reason::OtherScenario => f.write_str(": `set` changes only the default scenario"),
             Reason::NeverRead => f.write_str(": read by no node"),
             Reason::NeverHappened => f.write_str(": in no run with a verdict"),
+            Reason::NoStopHandler => f.write_str(
+                ": each `stop` has ended its process at once; await `elara_tokio::signal::ctrl_c`, \
+                 because no signal reaches `tokio::signal`",
+            ),
         }
     }
 }

@@ -32,6 +32,14 @@ pub enum Escape {
     Wait,
     /// It reads its clock again and again.
     Spin,
+    /// It makes this call on a simulated socket or file, and its node does not serve that.
+    Unserved(&'static str),
+    /// It waits for a real descriptor, such as a pipe.
+    RealDescriptor,
+    /// It uses a simulated descriptor that is not its own.
+    ForeignDescriptor,
+    /// It wakes a task of another runtime.
+    ForeignTask,
 }
 
 /// A predicate, such as `starts a thread`.
@@ -45,6 +53,12 @@ impl fmt::Display for Escape {
             Self::Process => f.write_str("starts a real process"),
             Self::Wait => f.write_str("blocks its thread"),
             Self::Spin => f.write_str("spins"),
+            Self::Unserved(call) => write!(f, "calls `{call}`"),
+            Self::RealDescriptor => f.write_str("waits for a real descriptor"),
+            Self::ForeignDescriptor => {
+                f.write_str("uses a socket or a file that another host or run has opened")
+            }
+            Self::ForeignTask => f.write_str("wakes a task of another host or run"),
         }
     }
 }

@@ -84,6 +84,8 @@ struct Activity {
 pub(crate) struct Watch {
     /// Odd during a turn, and different in each.
     pub progress: AtomicU64,
+    /// Whether the run waits until the others have ended their turns.
+    pub is_waiting: AtomicBool,
     waiter: Thread,
     runner: OnceLock<ThreadId>,
     has_ended: AtomicBool,
@@ -107,6 +109,7 @@ impl Watch {
     pub fn new() -> Self {
         Self {
             progress: AtomicU64::new(0),
+            is_waiting: AtomicBool::new(false),
             waiter: thread::current(),
             runner: OnceLock::new(),
             has_ended: AtomicBool::new(false),

@@ -16,10 +16,47 @@ pub(crate) const fn seed_hash_maps(_keys: [u64; 2]) -> Option<&'static Cell<u64>
     None
 }
 
-pub(crate) fn with_signal_handlers(run: impl FnOnce()) {
+pub(crate) fn with_signal_handlers(_stack_bytes: usize, run: impl FnOnce()) {
     run();
 }
 
 pub(crate) fn exit_at_once(code: i32) -> ! {
     std::process::exit(code)
+}
+
+/// No thread of a pool can start here.
+pub(crate) mod threads {
+    use crate::Run;
+
+    /// A thread of a pool.
+    #[derive(Clone)]
+    pub enum Thread {}
+
+    impl Thread {
+        /// Lets the thread run.
+        #[must_use]
+        pub const fn resume(&self) -> bool {
+            match *self {}
+        }
+    }
+
+    /// Whether this thread is a [`Thread`].
+    #[must_use]
+    pub const fn is_pool_thread() -> bool {
+        false
+    }
+
+    pub(crate) fn on_pool_thread<R>(_use_run: impl FnOnce(&Run<'_>) -> R) -> Option<R> {
+        None
+    }
+
+    /// Suspends a [`Thread`].
+    pub fn suspend() {
+        unreachable!("only a thread of a pool suspends itself");
+    }
+
+    /// Calls `code`.
+    pub fn on_run_thread(code: &mut dyn FnMut()) {
+        code();
+    }
 }

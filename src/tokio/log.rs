@@ -1,6 +1,6 @@
 //! Passes the events of `tracing`, and the claims of a service, on to its node.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::fmt::{self, Write};
 
 use elara_base::claim::{Claim, Role};
@@ -9,11 +9,15 @@ use elara_base::primitives::ids::{Generation, LogIndex};
 use elara_base::primitives::names::interned;
 use elara_sdk::ServiceClaim;
 use tracing_core::span::{Attributes, Id, Record};
-use tracing_core::{Dispatch, Event, Field, Interest, LevelFilter, Metadata, Subscriber};
+use tracing_core::{
+    Dispatch, Event, Field, Interest, LevelFilter, Metadata, Subscriber, dispatcher,
+};
 
 thread_local! {
 /// Whether the running node's log is recorded. If not, no line is formatted.
     static IS_LOG_READ: Cell<bool> = const { Cell::new(false) };
+    /// Keeps the subscriber of a thread of the pool in place.
+    static SUBSCRIPTION: OnceCell<dispatcher::DefaultGuard> = const { OnceCell::new() };
 }
 
 /// Runs code whose claims and log lines go to this machine. It must not panic.
@@ -24,6 +28,16 @@ pub(crate) fn capture<R>(machine: &mut Machine<'_>, run: impl FnOnce() -> R) -> 
     elara_sdk::RECEIVER.set(None);
     IS_LOG_READ.set(false);
     result
+}
+
+/// The code with which a new thread of the running node sends its claims and log lines there too.
+pub(crate) fn for_thread() -> impl FnOnce() + Send {
+    let (is_read, subscriber) = (IS_LOG_READ.get(), dispatcher::get_default(Dispatch::clone));
+    move || {
+        IS_LOG_READ.set(is_read);
+        elara_sdk::RECEIVER.set(Some(forward_claim));
+        SUBSCRIPTION.with(|guard| _ = guard.set(dispatcher::set_default(&subscriber)));
+    }
 }
 
 /// Passes a service's report about itself, made through `elara_sdk`, to the checkers, in the name

@@ -101,7 +101,8 @@ impl<S: 'static> ScriptContext<S> {
         );
 
         let state = STATES.with_borrow(|states| states.get(&node).cloned())?;
-        Some(look(state.get()?.downcast_ref().expect("all nodes run the service")))
+        let state = state.get()?.downcast_ref().expect("all nodes run the service");
+        Some(crate::process::waking_others(|| look(state)))
     }
 
     /// Loses all packets between two groups of hosts, also those in flight.

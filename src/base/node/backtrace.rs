@@ -5,7 +5,7 @@
 
 /// A frame is left out if its source location contains one of these.
 const RUNTIME_FILES: [&str; 5] =
-    ["/rustc/", "sandbox/overrides.rs", "tokio/traced", "/rustlib/", "/tokio-1."];
+    ["/rustc/", "sandbox/overrides", "tokio/traced", "/rustlib/", "/tokio-1."];
 
 /// A frame is left out if its function is in one of these crates.
 const RUNTIME_CRATES: [&str; 6] = ["std", "core", "alloc", "test", "__rustc", "tokio"];

@@ -215,6 +215,13 @@ impl<'a, M, T> PartContext<'a, M, T> {
         self.outbox.messages.push(message);
     }
 
+    /// Supplies the message of the earliest [`Machine::announce_send`] that has none. It must
+    /// precede any later [`send`](Self::send).
+    #[doc(hidden)]
+    pub fn complete_send(&mut self, message: M) {
+        self.outbox.messages.push(message);
+    }
+
     /// [Sends](Self::send) each message to its receiver, which is a [`NodeId`] or its number.
     pub fn send_all(&mut self, messages: impl IntoIterator<Item = (impl Into<NodeId>, M)>) {
         for (to, message) in messages {
@@ -398,6 +405,13 @@ impl<'a> Machine<'a> {
     #[doc(hidden)]
     pub fn report(&mut self, incident: Incident) {
         self.effects.push(Effect::Incident(Box::new(incident)));
+    }
+
+    /// Sends a message at the present time, from code without a [`Context`]. The handler must then
+    /// supply it with [`PartContext::complete_send`].
+    #[doc(hidden)]
+    pub fn announce_send(&mut self, to: NodeId) {
+        self.effects.push(Effect::Send(to));
     }
 
     /// Whether anything reads the lines of [`log`](Self::log): a trace is kept, or a fault waits

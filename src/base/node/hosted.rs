@@ -15,6 +15,7 @@
 //! them.
 
 use std::any::Any;
+use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use scoped_tls_hkt::{ReborrowMut, scoped_thread_local};
@@ -25,6 +26,37 @@ use crate::node::context::Machine;
 pub const PANICKED: &str = "it panicked";
 
 scoped_thread_local!(static mut ENTERED: for<'a> Machine<'a>);
+
+/// Calls its argument on the thread on which the machine is entered.
+type Delegate = fn(&mut dyn FnMut());
+
+thread_local! {
+    /// Set on a thread that runs for a handler while the handler's thread waits.
+    static DELEGATE: Cell<Option<Delegate>> = const { Cell::new(None) };
+}
+
+/// Lets [`Machine::current`] work on this thread, through the thread of the handler.
+#[doc(hidden)]
+pub fn delegate_to(delegate: Delegate) {
+    DELEGATE.set(Some(delegate));
+}
+
+/// Calls `run` on the thread of the handler.
+#[cold]
+fn delegated<R>(delegate: Delegate, run: impl FnOnce(&mut Machine<'_>) -> R) -> R {
+    let (mut run, mut result) = (Some(run), None);
+    delegate(&mut || result = run.take().map(with_entered));
+    result.expect("a delegate calls its argument")
+}
+
+fn with_entered<R>(run: impl FnOnce(&mut Machine<'_>) -> R) -> R {
+    assert!(
+        ENTERED.is_set(),
+        "no machine here: enter the crate with `ctx.machine().enter(..)`, and do not nest \
+         `Machine::current`"
+    );
+    ENTERED.with(|mut machine| run(&mut machine))
+}
 
 impl<'a> ReborrowMut<'a> for Machine<'_> {
     type Result = Machine<'a>;
@@ -65,12 +97,10 @@ impl Machine<'_> {
     /// # Panics
     /// If no handler has [entered](Self::enter) the code, or if `run` itself calls this.
     pub fn current<R>(run: impl FnOnce(&mut Machine<'_>) -> R) -> R {
-        assert!(
-            ENTERED.is_set(),
-            "no machine here: enter the crate with `ctx.machine().enter(..)`, and do not nest \
-             `Machine::current`"
-        );
-        ENTERED.with(|mut machine| run(&mut machine))
+        match DELEGATE.get() {
+            Some(delegate) => delegated(delegate, run),
+            None => with_entered(run),
+        }
     }
 }
 

@@ -15,6 +15,11 @@ pub const LATE_FAULT: &str = "script.late-fault";
 /// The coverage point at which a script or the start of a service has returned.
 pub const RETURNED: &str = "main.returned";
 
+/// The coverage point of an async service that is asked to stop, and listens for that.
+pub const STOP_HANDLED: &str = "stop.handled";
+/// The coverage point of one that does not listen, and so ends at once.
+pub const STOP_UNHANDLED: &str = "stop.unhandled";
+
 /// The start of the line in which a traced script writes an order, in JSON.
 pub const ORDER_LINE: &str = "elara-order ";
 

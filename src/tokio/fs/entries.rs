@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use elara_base::node::context::Disk;
 use elara_base::node::inodes::DiskTarget;
 
-use super::{metadata, on_disk};
+use super::calls::{self, on_disk};
+use super::metadata;
 use crate::process::{JobError, Process};
 
 /// The part of [`std::fs::Metadata`] that the simulated disk has.
@@ -84,10 +85,8 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     let mut entries = Vec::new();
     if let Some(process) = Process::current() {
         let directory = on_disk(&path)?;
-        let mut names = process.submit(move |disk| Ok(disk.list(&directory)?)).await?;
-        // Sort the names by their hashes, as ext4 does.
-        names.sort_by_key(elara_base::primitives::digest::Digest::of);
-        entries.extend(names.iter().map(|name| DirEntry(path.join(name))));
+        let listed = process.submit(move |disk| calls::list(disk, &directory)).await?;
+        entries.extend(listed.iter().map(|entry| DirEntry(path.join(&entry.name))));
     } else {
         let mut real = tokio::fs::read_dir(path).await?;
         while let Some(entry) = real.next_entry().await? {

@@ -1,6 +1,6 @@
 //! Open files.
 
-use std::io::{self, SeekFrom};
+use std::io::{self, ErrorKind, SeekFrom};
 use std::path::Path;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -8,19 +8,21 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
 use super::Metadata;
+use super::calls::{on_disk, require};
+use super::open_file::Access;
 use super::simulated::SimulatedFile;
-use crate::process::{Either, Process, either};
+use crate::process::{Either, JobResult, Process, either};
 
 /// As [`tokio::fs::OpenOptions`].
 #[derive(Clone, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they are the flags of open(2)")]
 pub struct OpenOptions {
-    pub(super) read: bool,
-    pub(super) write: bool,
-    pub(super) append: bool,
-    pub(super) truncate: bool,
-    pub(super) create: bool,
-    pub(super) create_new: bool,
+    read: bool,
+    write: bool,
+    append: bool,
+    truncate: bool,
+    create: bool,
+    create_new: bool,
 }
 
 impl OpenOptions {
@@ -66,10 +68,25 @@ impl OpenOptions {
         self
     }
 
+    /// The flags of the call. It fails for the combinations that the standard library refuses.
+    pub(super) fn access(&self) -> JobResult<Access> {
+        let &Self { read, write, append, truncate, create, create_new } = self;
+        let is_valid = if append {
+            !truncate || create_new
+        } else {
+            write || (read && !truncate && !create && !create_new)
+        };
+        require(is_valid, ErrorKind::InvalidInput)?;
+
+        let write = write || append;
+        let plain = Access { mode: 0o666, ..Access::default() };
+        Ok(Access { read, write, append, truncate, create, create_new, ..plain })
+    }
+
     /// Opens a file with these options.
     pub async fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
         if let Some(process) = Process::current() {
-            let file = SimulatedFile::open(process, super::on_disk(path)?, self.clone()).await?;
+            let file = SimulatedFile::open(process, on_disk(path)?, self.clone()).await?;
             return Ok(File(Either::Simulated(file)));
         }
 
@@ -99,7 +116,7 @@ impl File {
 
     /// Creates or empties a file, for writing.
     pub async fn create(path: impl AsRef<Path>) -> io::Result<Self> {
-        super::overwriting().open(path).await
+        Self::options().write(true).create(true).truncate(true).open(path).await
     }
 
     /// Creates a file that must not exist, for reading and writing.

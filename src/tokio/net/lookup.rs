@@ -3,9 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 
-use elara_tcp::address::address_of;
-
-use crate::NodeId;
+use crate::network::resolve;
 use crate::process::Process;
 
 /// An address, or a name with a port: the same types as for [`tokio::net::ToSocketAddrs`].
@@ -63,13 +61,9 @@ plain_addresses!((IpAddr, u16), (Ipv4Addr, u16), (Ipv6Addr, u16));
 impl ToSocketAddrs for (&str, u16) {
     fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>> {
         let (name, port) = *self;
-        let ip = match hosts.iter().position(|host| host == name) {
-            Some(index) => address_of(NodeId(index as u32)).into(),
-            None if name == "localhost" => Ipv4Addr::LOCALHOST.into(),
-            None => name.parse().map_err(|_| {
-                io::Error::other(format!("the simulated network has no host `{name}`"))
-            })?,
-        };
+        let ip = resolve(name, hosts).ok_or_else(|| {
+            io::Error::other(format!("the simulated network has no host `{name}`"))
+        })?;
         Ok(vec![SocketAddr::new(ip, port)])
     }
 }

@@ -293,7 +293,7 @@ fn a_service_may_only_end_after_a_disk_error() {
     let run = run(&full.set("nemesis=[]").set("disk.capacity=1048576"), 1);
     assert!(run.violations.is_empty(), "{run}");
     let missing = service(async |_| Ok(fs::read("missing").await?));
-    expect_violation(&missing, "exit", &["ended: no such file or directory"]);
+    expect_violation(&missing, "exit", &["ended: No such file or directory"]);
 }
 
 #[test]

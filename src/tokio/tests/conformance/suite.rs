@@ -184,6 +184,66 @@ pub async fn blocking_work_returns_its_result(_: &Path) -> Result<()> {
     Ok(())
 }
 
+pub async fn blocking_work_sends_to_tasks_and_waits_for_them(_: &Path) -> Result<()> {
+    let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
+    let runtime = tokio::runtime::Handle::current();
+    let work = super::task::spawn_blocking(move || {
+        for number in 0..3 {
+            sender.blocking_send(number).unwrap();
+        }
+        runtime.block_on(async { sleep(5 * MILLISECOND).await });
+        std::thread::sleep(5 * MILLISECOND);
+    });
+
+    let start = tokio::time::Instant::now();
+    for number in [Some(0), Some(1), Some(2), None] {
+        assert_eq!(receiver.recv().await, number);
+    }
+    assert!(start.elapsed() >= 10 * MILLISECOND);
+    Ok(work.await?)
+}
+
+pub async fn a_stream_has_no_peer_after_a_reset(_: &Path) -> Result<()> {
+    let (mut client, server) = pair().await?;
+    client.write_u8(1).await?;
+    server.readable().await?;
+    drop(server);
+    assert_eq!(kind(client.read_u8().await), Some(ErrorKind::ConnectionReset));
+    assert_eq!(kind(client.peer_addr()), Some(ErrorKind::NotConnected));
+    client.local_addr()?;
+    client.shutdown().await
+}
+
+pub async fn a_burst_of_large_datagrams_overflows_the_buffer(_: &Path) -> Result<()> {
+    let (sender, receiver) =
+        (UdpSocket::bind("127.0.0.1:0").await?, UdpSocket::bind("127.0.0.1:0").await?);
+    for _ in 0..2_000 {
+        sender.send_to(&[0; 8_192], receiver.local_addr()?).await?;
+    }
+    receiver.readable().await?;
+    let kept = std::iter::from_fn(|| receiver.try_recv_from(&mut [0]).ok()).count();
+    assert!((1..2_000).contains(&kept), "{kept}");
+    Ok(())
+}
+
+pub async fn a_directory_is_synced_after_its_rename(folder: &Path) -> Result<()> {
+    fs::create_dir_all(folder.join("all/new")).await?;
+    let directory = File::open(folder.join("all/new")).await?;
+    fs::rename(folder.join("all/new"), folder.join("all/done")).await?;
+    directory.sync_all().await?;
+    assert!(directory.metadata().await?.is_dir());
+    fs::remove_dir(folder.join("all/done")).await?;
+    directory.sync_all().await
+}
+
+pub async fn errors_of_files_have_their_numbers(folder: &Path) -> Result<()> {
+    let number = |result: Result<()>| result.unwrap_err().raw_os_error();
+    assert_eq!(number(fs::remove_file(folder.join("missing")).await), Some(2));
+    assert_eq!(number(fs::write(folder, "").await), Some(21));
+    assert_eq!(number(fs::write(folder.join("k".repeat(256)), "").await), Some(36));
+    fs::write(folder.join("k".repeat(255)), "").await
+}
+
 /// The result of each call, as a text.
 pub(in crate::conformance) async fn results(folder: &Path, calls: &[Call]) -> Vec<String> {
     let mut file = File::create_new(folder.join("first")).await.unwrap();
@@ -191,10 +251,8 @@ pub(in crate::conformance) async fn results(folder: &Path, calls: &[Call]) -> Ve
     for (byte, &call) in (1..).zip(calls) {
         results.push(match execute(call, byte, folder, &mut file).await {
             Ok(result) => result,
-            // EBADF has no kind, and a link can have two things wrong with it.
-            Err(_) if matches!(call, Call::Read(_) | Call::Write(_) | Call::Link(..)) => {
-                "fails".into()
-            }
+            // A link can have two things wrong with it.
+            Err(_) if matches!(call, Call::Link(..)) => "fails".into(),
             Err(error) => error.kind().to_string(),
         });
     }

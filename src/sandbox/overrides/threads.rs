@@ -1,0 +1,353 @@
+//! The threads of a runtime's pool for blocking work, and the futexes for which they wait.
+//!
+//! Each is a real thread, but it runs only while the thread of the run waits in
+//! [`resume`](Thread::resume). So the threads of a run act as one, and share its state.
+
+use std::cell::{Cell, RefCell, UnsafeCell};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+use std::{io, mem, ptr};
+
+use libc::{c_int, c_long, c_void, pthread_attr_t, pthread_t, sem_t, timespec};
+
+use super::{fail_with_errno, length_of_wait, posix, refuses, timespec_of, with_signal_handlers};
+use crate::other_runs::GracePeriod;
+use crate::{Escape, Run, end_process, in_turn, on_run};
+
+const LOCKED_OUT: &str = "waits for a lock that a node's blocking work may hold; read that state \
+    in `Cluster::view`, or use `try_lock`";
+
+/// How long a thread waits at a time for another run to release a lock.
+const RETRY_PERIOD: Duration = Duration::from_micros(50);
+
+type Start = extern "C" fn(*mut c_void) -> *mut c_void;
+
+thread_local! {
+    /// The state of this thread, if it is one of a pool.
+    static CURRENT: Cell<*const Shared> = const { Cell::new(ptr::null()) };
+    /// Keeps that state alive. It is set first, so it is destroyed after all other thread-locals.
+    static OWNER: RefCell<Option<EndOfThread>> = const { RefCell::new(None) };
+}
+
+overrides! {
+    extern "C";
+
+    fn pthread_create(
+        thread: *mut pthread_t, attributes: *const pthread_attr_t, start: Start,
+        argument: *mut c_void
+    ) -> c_int {
+        match posix().and_then(|posix| Some((posix, posix.thread_prologue()?))) {
+            Some((posix, prologue)) => {
+                let launch = Launch { prologue, start, argument };
+                // SAFETY: these are the caller's arguments.
+                let started = unsafe { Thread::start(thread, attributes, launch) };
+                Some(started.map_or_else(|code| code, |thread| {
+                    posix.adopt(thread);
+                    0
+                }))
+            }
+            None => refuses(Escape::Thread).then_some(libc::EPERM),
+        }
+    }
+
+    fn sched_yield() -> c_int {
+        sleep_on_pool(Duration::ZERO)
+    }
+}
+
+/// A thread of a pool.
+#[derive(Clone)]
+pub struct Thread(Arc<Shared>);
+
+struct Shared {
+    /// The thread of the pool waits for the first, and the thread of the run for the second. Unlike
+    /// Rust's locks, semaphores never reach our `syscall`.
+    semaphores: [UnsafeCell<sem_t>; 2],
+    run: *const Run<'static>,
+    stack_bytes: usize,
+    /// Code that the thread of the run must call before it lets the other one go on.
+    request: Cell<Option<*mut dyn FnMut()>>,
+    has_ended: Cell<bool>,
+}
+
+// SAFETY: the semaphores let only one of the two threads run at a time.
+unsafe impl Send for Shared {}
+// SAFETY: the same.
+unsafe impl Sync for Shared {}
+
+const POOL: usize = 0;
+const RUN: usize = 1;
+
+impl Shared {
+    fn post(&self, side: usize) {
+        // SAFETY: the semaphore is initialised, and does not move.
+        unsafe { libc::sem_post(self.semaphores[side].get()) };
+    }
+
+    fn wait(&self, side: usize) {
+        // SAFETY: the same. It fails only if a signal interrupts it.
+        while unsafe { libc::sem_wait(self.semaphores[side].get()) } != 0 {}
+    }
+}
+
+/// The code of a new thread.
+struct Launch {
+    prologue: Box<dyn FnOnce() + Send>,
+    start: Start,
+    argument: *mut c_void,
+}
+
+/// Returns from the last `resume` of a thread when it is dropped.
+struct EndOfThread(Arc<Shared>);
+
+impl Drop for EndOfThread {
+    fn drop(&mut self) {
+        on_run(|run| run.threads.set(run.threads.get() - 1));
+        CURRENT.set(ptr::null());
+        self.0.has_ended.set(true);
+        self.0.post(RUN);
+    }
+}
+
+impl Thread {
+    /// Starts a thread that waits for its first `resume`. An error is that of the real call.
+    ///
+    /// # Safety
+    /// The arguments must be valid for pthread_create(3).
+    unsafe fn start(
+        id: *mut pthread_t,
+        attributes: *const pthread_attr_t,
+        launch: Launch,
+    ) -> Result<Self, c_int> {
+        extern "C" fn main(both: *mut c_void) -> *mut c_void {
+            // SAFETY: `start` has passed on this box.
+            let (shared, launch) = *unsafe { Box::from_raw(both.cast::<(Arc<Shared>, Launch)>()) };
+            shared.wait(POOL);
+
+            let stack_bytes = shared.stack_bytes;
+            CURRENT.set(Arc::as_ptr(&shared));
+            OWNER.set(Some(EndOfThread(shared)));
+            (launch.prologue)();
+            let mut result = ptr::null_mut();
+            with_signal_handlers(stack_bytes, || result = (launch.start)(launch.argument));
+            result
+        }
+
+        // SAFETY: Rust passes attributes, and the semaphores are initialised at their final place.
+        let started = in_turn(|run| unsafe {
+            let mut stack_bytes = 0;
+            libc::pthread_attr_getstacksize(attributes, &raw mut stack_bytes);
+            let shared = Arc::new(Shared {
+                semaphores: mem::zeroed(),
+                run: ptr::from_ref(run).cast(),
+                stack_bytes,
+                request: Cell::new(None),
+                has_ended: Cell::new(false),
+            });
+            for semaphore in &shared.semaphores {
+                libc::sem_init(semaphore.get(), 0, 0);
+            }
+
+            let both = Box::into_raw(Box::new((Arc::clone(&shared), launch)));
+            match run.turns.suspended(|| libc::pthread_create(id, attributes, main, both.cast())) {
+                0 => {
+                    run.threads.set(run.threads.get() + 1);
+                    Ok(Self(shared))
+                }
+                error => {
+                    drop(Box::from_raw(both));
+                    Err(error)
+                }
+            }
+        });
+        started.expect("a served call is in a turn")
+    }
+
+    /// Lets the thread run until it [suspends](suspend) itself. Returns whether it is still alive.
+    ///
+    /// # Panics
+    /// Unless the thread of its run calls this.
+    #[must_use]
+    pub fn resume(&self) -> bool {
+        let is_own = on_run(|run| ptr::addr_eq(run, self.0.run));
+        assert!(is_own == Some(true) && !is_pool_thread(), "only its run resumes a thread");
+
+        while !self.0.has_ended.get() {
+            self.0.post(POOL);
+            self.0.wait(RUN);
+            let Some(request) = self.0.request.take() else { break };
+            // SAFETY: the other thread has lent this closure, and waits until it has returned.
+            unsafe { (*request)() };
+        }
+        !self.0.has_ended.get()
+    }
+}
+
+/// Whether this thread is a [`Thread`].
+#[must_use]
+pub fn is_pool_thread() -> bool {
+    !CURRENT.get().is_null()
+}
+
+fn with_current<R>(use_shared: impl FnOnce(&Shared) -> R) -> Option<R> {
+    // SAFETY: `OWNER` keeps the state alive while the pointer is set.
+    unsafe { CURRENT.get().as_ref() }.map(use_shared)
+}
+
+/// Calls `use_run` on a thread of a pool; `None` on another thread.
+pub(crate) fn on_pool_thread<R>(use_run: impl FnOnce(&Run<'_>) -> R) -> Option<R> {
+    // SAFETY: this thread runs only within `resume`, whose caller keeps the run alive.
+    with_current(|shared| use_run(unsafe { &*shared.run }))
+}
+
+/// Returns from the `resume` that runs this thread, and goes on at the next one.
+///
+/// # Panics
+/// If this is no [`Thread`].
+pub fn suspend() {
+    let switch = |shared: &Shared| {
+        shared.post(RUN);
+        shared.wait(POOL);
+    };
+    with_current(switch).expect("only a thread of a pool suspends itself");
+}
+
+/// Calls `code` on the thread of the run, which has the simulation's thread-locals.
+pub fn on_run_thread(code: &mut dyn FnMut()) {
+    if !is_pool_thread() {
+        return code();
+    }
+
+    let mut result = Ok(());
+    let request: *mut (dyn FnMut() + '_) =
+        &mut || result = catch_unwind(AssertUnwindSafe(&mut *code));
+    // SAFETY: only the lifetime changes, and `resume` has finished the call when `suspend` returns.
+    let request = unsafe { mem::transmute::<*mut (dyn FnMut() + '_), *mut dyn FnMut()>(request) };
+    with_current(|shared| shared.request.set(Some(request)));
+    suspend();
+    result.unwrap_or_else(|panic| resume_unwind(panic));
+}
+
+/// Lets a thread of a pool sleep in virtual time; `None` on another thread.
+pub(super) fn sleep_on_pool(length: Duration) -> Option<c_int> {
+    if !is_pool_thread() {
+        return None;
+    }
+    posix()?.wait(None, Some(length));
+    Some(0)
+}
+
+/// Handles a futex operation of the running turn. `None` lets the real call handle it.
+///
+/// # Safety
+/// The arguments must be valid for futex(2).
+pub(super) unsafe fn futex(
+    address: *mut u32,
+    operation: c_int,
+    value: u32,
+    timeout: *const timespec,
+    bits: c_int,
+) -> Option<c_long> {
+    let is_on_wall = operation & libc::FUTEX_CLOCK_REALTIME != 0;
+    let clock = match operation & libc::FUTEX_CMD_MASK {
+        libc::FUTEX_WAKE => {
+            let woken = posix()?.wake(address.addr(), value as usize);
+            return (woken == value as usize).then_some(woken as c_long);
+        }
+        libc::FUTEX_WAIT => None,
+        libc::FUTEX_WAIT_BITSET if bits != libc::FUTEX_BITSET_MATCH_ANY => return None,
+        libc::FUTEX_WAIT_BITSET if is_on_wall => Some(libc::CLOCK_REALTIME),
+        libc::FUTEX_WAIT_BITSET => Some(libc::CLOCK_MONOTONIC),
+        _ => return None,
+    };
+
+    // SAFETY: the word of a futex is an aligned atomic, which lives while it is waited for. The
+    // timeout of a wait is null, or points to a `timespec`.
+    let (word, time) = unsafe { (AtomicU32::from_ptr(address), timeout.as_ref()) };
+    let wait = Wait { word, expected: value, flags: operation & libc::FUTEX_PRIVATE_FLAG };
+    in_turn(|run| match time {
+        Some(time) => Some(wait.timed(run, length_of_wait(run, time, clock))),
+        None => wait.untimed(run),
+    })?
+}
+
+/// A wait for a futex.
+struct Wait<'a> {
+    word: &'a AtomicU32,
+    expected: u32,
+    flags: c_int,
+}
+
+impl Wait<'_> {
+    fn address(&self) -> usize {
+        self.word.as_ptr().addr()
+    }
+
+    fn is_over(&self) -> bool {
+        self.word.load(Ordering::Relaxed) != self.expected
+    }
+
+    /// Waits for this long on the node's clock.
+    fn timed(&self, run: &Run<'_>, length: Duration) -> c_long {
+        let is_woken = match posix() {
+            _ if self.is_over() => true,
+            Some(posix) if is_pool_thread() => posix.wait(Some(self.address()), Some(length)),
+            _ if run.refuses(Escape::Wait) => false,
+            _ => {
+                // It may wait for a real thread.
+                let is_woken = self.in_real_time(run, length);
+                if !is_woken {
+                    run.advance_clocks(length);
+                }
+                is_woken
+            }
+        };
+        if is_woken { 0 } else { fail_with_errno(libc::ETIMEDOUT).into() }
+    }
+
+    /// Waits for another thread of the node. `None` if the wait is for a real thread instead: that
+    /// must not change the order of the node's threads.
+    fn untimed(&self, run: &Run<'_>) -> Option<c_long> {
+        let may_be_for_pool = posix().map_or(run.threads.get() > 0, |posix| posix.has_threads());
+        if !may_be_for_pool || !run.is_confined() || self.is_static() {
+            return None;
+        }
+
+        // A lock on the heap may be shared with other runs, as the output of a test is.
+        let mut grace = GracePeriod::begin(run.watch);
+        while !grace.is_over() {
+            if self.in_real_time(run, RETRY_PERIOD) {
+                return Some(0);
+            }
+        }
+        drop(grace);
+
+        let is_woken = match posix() {
+            _ if self.is_over() => true,
+            Some(posix) if is_pool_thread() => posix.wait(Some(self.address()), None),
+            Some(posix) => posix.block(self.address()),
+            None => end_process(LOCKED_OUT),
+        };
+        is_woken.then_some(0)
+    }
+
+    /// Whether the word is in a static, such as the lock of the standard output.
+    fn is_static(&self) -> bool {
+        // SAFETY: zeros are a valid result, and the address is only compared.
+        unsafe { libc::dladdr(self.word.as_ptr().cast(), &mut mem::zeroed()) != 0 }
+    }
+
+    /// Makes the real call. Returns whether it has ended before its timeout.
+    fn in_real_time(&self, run: &Run<'_>, length: Duration) -> bool {
+        let (operation, timeout) = (libc::FUTEX_WAIT | self.flags, timespec_of(length));
+        let (word, expected) = (self.word.as_ptr(), self.expected);
+        // SAFETY: this is the caller's wait, with a length as its timeout.
+        let wait = || unsafe {
+            libc::syscall(libc::SYS_futex, word, operation, expected, &raw const timeout)
+        };
+        run.turns.suspended(wait) == 0
+            || io::Error::last_os_error().raw_os_error() != Some(libc::ETIMEDOUT)
+    }
+}

@@ -1,0 +1,191 @@
+//! The threads of tokio's pool in a node: their locks, their panics, their order and their end.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
+
+use elara::run::RunVerdict;
+use elara_tokio::{Cluster, claims, service};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use crate::common::{MILLISECOND, SECOND, expect_failure, expect_violation, run, scripted};
+
+/// Holds the lock during a write and an fsync.
+fn save(lock: &Mutex<u32>) -> std::io::Result<()> {
+    let mut count = lock.lock().unwrap();
+    std::fs::write("file", "x")?;
+    std::fs::File::open("file")?.sync_all()?;
+    *count += 1;
+    Ok(())
+}
+
+#[test]
+fn tasks_and_threads_wait_for_a_lock_that_is_held_during_an_fsync() {
+    let cluster = scripted(async |_| {
+        let lock = Arc::new(Mutex::new(0));
+        let savers =
+            [(); 3].map(|()| Arc::clone(&lock)).map(|it| spawn_blocking(move || save(&it)));
+        while *lock.lock().unwrap() < 3 {
+            sleep(MILLISECOND).await;
+        }
+        for saver in savers {
+            saver.await??;
+        }
+        Ok(())
+    });
+    cluster.expect_ok(1..=20);
+}
+
+#[test]
+fn a_task_may_not_wait_for_a_lock_whose_holder_sleeps() {
+    let cluster = scripted(async |_| {
+        let lock = Arc::new(Mutex::new(()));
+        let held = Arc::clone(&lock);
+        spawn_blocking(move || {
+            let _held = held.lock();
+            std::thread::sleep(SECOND);
+        });
+        sleep(MILLISECOND).await;
+        drop(lock.lock());
+        Ok(())
+    });
+    expect_violation(&cluster, "exit", &["blocks its thread"]);
+}
+
+/// A service whose state is behind a lock that its blocking work takes.
+fn saving() -> Cluster<Arc<Mutex<u32>>> {
+    let cluster = service(async |_| {
+        let lock = Arc::new(Mutex::new(0));
+        let held = Arc::clone(&lock);
+        spawn_blocking(move || save(&held));
+        Ok(lock)
+    });
+    cluster.set("nemesis=[]")
+}
+
+#[test]
+fn a_view_waits_for_such_a_lock_and_an_invariant_is_told_that_it_cannot() {
+    let viewed = saving().view(|lock| *lock.lock().unwrap());
+    viewed.always("saved", |counts| counts.iter().all(|count| *count == 1)).expect_ok(1..=3);
+
+    let test = || {
+        let is_low = |lock: &Arc<Mutex<u32>>| *lock.lock().unwrap() < 2;
+        saving().always("low", move |locks| locks.iter().all(is_low)).expect_ok(1..=1);
+    };
+    let errors = support::failure_alone(test, &[]);
+    assert!(errors.contains("the invariant `low` waits for a lock"), "{errors}");
+}
+
+#[test]
+fn a_panic_in_blocking_work_fails_the_test_with_its_place() {
+    let cluster = scripted(async |_| {
+        _ = spawn_blocking(|| panic!("the index is torn")).await;
+        Ok(())
+    });
+    expect_failure(&cluster, &["the index is torn", "tests/blocking.rs:"]);
+}
+
+#[test]
+fn the_order_of_blocking_work_depends_only_on_the_seed() {
+    let cluster = scripted(async |_| {
+        let order = Arc::new(Mutex::new(String::new()));
+        let work = ['a', 'b', 'c'].map(|name| {
+            let order = Arc::clone(&order);
+            spawn_blocking(move || {
+                std::fs::write(name.to_string(), "").unwrap();
+                order.lock().unwrap().push(name);
+            })
+        });
+        for work in work {
+            work.await?;
+        }
+        spawn_blocking(move || claims::cover(&order.lock().unwrap())).await?;
+        Ok(())
+    });
+
+    let orders = || Vec::from_iter((1..=60).map(|seed| run(&cluster, seed).coverage));
+    let first = orders();
+    assert_eq!(first, orders());
+    assert_eq!(BTreeSet::from_iter(first).len(), 6);
+}
+
+/// Runs that execute at the same time contend for the lock, and must not notice that.
+#[test]
+fn a_lock_that_runs_share_changes_no_digest() {
+    let shared = Arc::new(Mutex::new(0_u64));
+    let cluster = scripted(async move |_| {
+        for round in 0..20 {
+            let work = [0, 1].map(|index| {
+                let shared = Arc::clone(&shared);
+                spawn_blocking(move || {
+                    let guard = shared.lock().unwrap();
+                    (0..20_000).for_each(|step| _ = std::hint::black_box(step));
+                    drop(guard);
+                    std::fs::write(format!("{round}-{index}"), "x")
+                })
+            });
+            drop(shared.lock());
+            for work in work {
+                work.await??;
+            }
+        }
+        Ok(())
+    });
+
+    let alone = run(&cluster, 1);
+    assert_eq!(alone.verdict, RunVerdict::Ok, "{alone}");
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| (0..5).for_each(|_| assert_eq!(run(&cluster, 1).digest, alone.digest)));
+        }
+    });
+}
+
+#[test]
+fn a_crash_ends_the_threads_and_their_writes_have_no_effect() {
+    struct Counted(Arc<AtomicU32>);
+    impl Drop for Counted {
+        fn drop(&mut self) {
+            self.0.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+    thread_local!(static OF_THREAD: RefCell<Option<Counted>> = const { RefCell::new(None) });
+
+    for skips_destructors in [false, true] {
+        let alive = Arc::new(AtomicU32::new(0));
+        let counter = Arc::clone(&alive);
+        let cluster = service(async move |_| {
+            assert!(!std::fs::exists("late")?);
+            counter.fetch_add(1, Ordering::Relaxed);
+            let counted = Counted(Arc::clone(&counter));
+            spawn_blocking(move || {
+                OF_THREAD.set(Some(counted));
+                std::thread::sleep(3_600 * SECOND);
+                std::fs::write("late", "").unwrap();
+            });
+            Ok(())
+        });
+        let cluster = cluster.script("script", async |sim| {
+            sleep(SECOND).await;
+            sim.crash("n1").await.heal().await;
+            sleep(SECOND).await;
+            Ok(())
+        });
+
+        let cluster = if skips_destructors { cluster.skip_destructors() } else { cluster };
+        cluster.expect_ok(1..=3);
+        assert_eq!(alive.load(Ordering::Relaxed), 0);
+    }
+}
+
+#[test]
+fn block_on_within_block_in_place_is_told_its_remedy() {
+    let cluster = scripted(async |_| {
+        let runtime = tokio::runtime::Handle::current();
+        elara_tokio::task::block_in_place(|| runtime.block_on(async {}));
+        Ok(())
+    });
+    expect_failure(&cluster, &["call `block_on` in `spawn_blocking`"]);
+}

@@ -1,0 +1,82 @@
+//! The fault `stop` runs the code that a service has for it.
+
+use elara::run::RunReport;
+use elara_tokio::signal::ctrl_c;
+use elara_tokio::{Cluster, HostContext, Result, claims, service};
+use tokio::time::sleep;
+
+use crate::common::{MILLISECOND, SECOND, expect_failure, run};
+
+const STOP: &str = r#"{"at": "1s", "stop": "n1", "grace": "2s"}"#;
+
+fn stopped(start: impl AsyncFn(HostContext) -> Result + Send + Sync + 'static) -> Cluster {
+    service(start).nodes(1).set("nemesis=[]").set("duration=5s").set(&format!("faults=[{STOP}]"))
+}
+
+/// Counts each tenth of a second after the signal, for as long as the process runs.
+async fn count_after_signal() {
+    ctrl_c().await.unwrap();
+    loop {
+        sleep(100 * MILLISECOND).await;
+        claims::cover("tenth");
+    }
+}
+
+fn tenths(run: &RunReport) -> u64 {
+    assert!(!run.fails(), "{run}");
+    run.coverage.get("tenth").copied().unwrap_or(0)
+}
+
+#[test]
+fn a_panic_after_the_signal_fails_the_test() {
+    let cluster = stopped(async |_| {
+        ctrl_c().await?;
+        panic!("the drain is broken");
+    });
+    expect_failure(&cluster, &["the drain is broken"]);
+}
+
+#[test]
+fn the_process_ends_when_its_service_returns_or_exits_and_else_after_the_grace() {
+    let returns = stopped(async |_| {
+        tokio::spawn(count_after_signal());
+        ctrl_c().await?;
+        sleep(SECOND / 4).await;
+        Ok(())
+    });
+    assert_eq!(tenths(&run(&returns, 1)), 2);
+
+    let exits = stopped(async |host| {
+        tokio::spawn(count_after_signal());
+        tokio::spawn(async move {
+            _ = ctrl_c().await;
+            sleep(SECOND / 3).await;
+            host.exit("done");
+        });
+        Ok(())
+    });
+    assert_eq!(tenths(&run(&exits, 1)), 3);
+
+    let lingers = stopped(async |_| Ok(drop(tokio::spawn(count_after_signal()))));
+    assert!((19..=20).contains(&tenths(&run(&lingers, 1))));
+}
+
+#[test]
+fn a_paused_process_gets_the_signal_when_it_resumes() {
+    let pause = r#"{"at": "500ms", "for": "2s", "pause": "n1"}"#;
+    let cluster = stopped(async |_| Ok(drop(tokio::spawn(count_after_signal()))));
+    let run = run(&cluster.set(&format!("faults=[{pause}, {STOP}]")), 1);
+    assert!((4..=5).contains(&tenths(&run)), "{}", tenths(&run));
+}
+
+#[test]
+fn a_service_that_listens_only_to_tokio_is_told_that_its_shutdown_is_not_tested() {
+    let omits_shutdown = |cluster: &Cluster| {
+        let sentences = run(cluster, 1).exposure.not_tested(&[]);
+        sentences.iter().any(|sentence| sentence.starts_with("shutdown code: each `stop`"))
+    };
+    assert!(!omits_shutdown(&stopped(async |_| Ok(ctrl_c().await?))));
+    if cfg!(all(target_os = "linux", target_env = "gnu")) {
+        assert!(omits_shutdown(&stopped(async |_| Ok(tokio::signal::ctrl_c().await?))));
+    }
+}
