@@ -393,7 +393,7 @@ fn with_simulation<T: Send>(
     };
 
     let experiment = draw()?;
-    let config = &system_config(&experiment.scenario, &without)?;
+    let config = &system_config(&experiment.scenario, &without)?.with_seed(seed);
     let scheduled = experiment.scenario.faults.iter().map(|scheduled| scheduled.fault.kind());
     let fault_kinds: Vec<_> = scheduled.chain(experiment.possible_kinds.iter().copied()).collect();
 

@@ -49,6 +49,9 @@ pub enum Purpose {
     Entropy = 11,
     /// The edits of one variation of a recorded failure; `a` is its number.
     Variation = 12,
+    /// How async nodes cut their writes into TCP segments: the way (`a` is 0), and the cuts of the
+    /// node `b` (`a` is 1).
+    Segments = 13,
 }
 
 /// A probability, as a number of parts in 2^32.

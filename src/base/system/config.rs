@@ -22,6 +22,7 @@ pub struct SystemConfig {
     twins: Twins,
     workload: &'static str,
     fifo_tasks: bool,
+    seed: u64,
     /// The real servers, and the number of their clients.
     deployment: Option<(Deployment, usize)>,
     reads: SettingReads,
@@ -82,6 +83,7 @@ impl SystemConfig {
             twins: Twins { identities: 0, originals: Vec::new() },
             workload: "",
             fifo_tasks: false,
+            seed: 0,
             deployment: None,
         }
     }
@@ -139,6 +141,20 @@ impl SystemConfig {
     #[doc(hidden)]
     pub const fn has_fifo_tasks(&self) -> bool {
         self.fifo_tasks
+    }
+
+    /// Sets the seed of the run.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_seed(self, seed: u64) -> Self {
+        Self { seed, ..self }
+    }
+
+    /// The seed of the run, for a choice that all hosts must make alike.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn seed(&self) -> u64 {
+        self.seed
     }
 
     /// Sets the real servers, and the number of their clients.

@@ -138,6 +138,7 @@ impl Endpoint {
             user_timeout: (!user_timeout.is_zero()).then_some(user_timeout),
             keepalive: self.common.is_on(SOL_SOCKET, libc::SO_KEEPALIVE).then(keepalive),
             is_remote,
+            is_warm: false,
         }
     }
 
