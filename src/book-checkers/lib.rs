@@ -15,7 +15,7 @@ pub mod versions;
 use elara_checkers::RegistryEntry;
 
 /// The checkers of each module.
-pub const CHECKERS: &[&[RegistryEntry]] = &[
+pub static CHECKERS: &[&[RegistryEntry]] = &[
     &[atomic_commitment::ENTRY],
     delivery::CHECKERS,
     ownership::CHECKERS,

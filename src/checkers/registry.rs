@@ -90,7 +90,10 @@ const PANICS: RegistryEntry = RegistryEntry {
 };
 
 /// The checkers of each module of this crate.
-pub const CHECKERS: &[&[RegistryEntry]] =
+///
+/// It is a static, so that their generic code is compiled here. That of a constant would be
+/// compiled in each crate that uses it, and test profiles do not optimise those.
+pub static CHECKERS: &[&[RegistryEntry]] =
     &[log::CHECKERS, histories::CHECKERS, &[at_most_once::ENTRY, bounded_resources::ENTRY, PANICS]];
 
 /// Builds a checker without options.

@@ -157,7 +157,7 @@ fn built_in_check(
         _ if property == FRESH_READS && is_promised && system.is_built_by_user() => true,
         _ if property == FRESH_READS && allows_stale_reads(scenario) => false,
         // The model of the history does not know what an update of the user's own does.
-        _ if assumes_a_model(name) && !is_promised && system.own_functions().next().is_some() => {
+        _ if !is_promised && system.own_functions().next().is_some() && assumes_a_model(name) => {
             false
         }
         // From the logs of real servers, elara learns only which one leads or follows.

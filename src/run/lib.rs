@@ -31,6 +31,7 @@ pub mod state;
 mod stop;
 pub mod systems;
 pub mod untested;
+mod validation;
 pub mod variations;
 mod verdict;
 pub mod warnings;
@@ -156,7 +157,7 @@ pub fn run_until(
         return Err(RunError::new(message));
     }
 
-    scenario.validate()?;
+    validation::validate(scenario)?;
     checker_selection::validate_names(system, scenario, &options.annotations)?;
     run_valid(system, scenario, options, stop)
 }

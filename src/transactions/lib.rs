@@ -64,7 +64,7 @@ use elara_checkers::Verdict;
 use elara_checkers::registry::RegistryEntry;
 
 /// The checkers of timestamps, and one for each consistency level.
-pub const CHECKERS: &[&[RegistryEntry]] = &[&[
+pub static CHECKERS: &[&[RegistryEntry]] = &[&[
     external_consistency::ENTRY,
     snapshot_read::ENTRY,
     level_entry::<0>(),

@@ -8,7 +8,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::operations::with_result;
 use elara_checkers::histories::causal_consistency::{self, CausalStrength};
-use elara_checkers::histories::linearizability::{self, Linearizability};
+use elara_checkers::histories::linearizability;
 use elara_checkers::histories::session_guarantees::{self, Guarantee};
 use elara_checkers::histories::{bounded_staleness, consistent_offsets, sequential_consistency};
 use elara_checkers::models::{SequentialSpecification, WithInitialState};
@@ -187,10 +187,7 @@ impl Level {
 
         let mut check: Check = match (self.method, self.model) {
             (Method::Observer(build), _) => build(&conditions).into(),
-            (Method::Linearizable, Some(model)) => {
-                let checker: Box<dyn Checker> = Box::new(Linearizability::new(model));
-                checker.into()
-            }
+            (Method::Linearizable, Some(model)) => linearizability::online_checker(model).into(),
             (Method::Isolation(..) | Method::Offsets, _) => {
                 entry(self.property.name).expect("it is registered").into()
             }

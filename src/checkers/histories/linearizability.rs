@@ -41,11 +41,12 @@
 mod online;
 mod segment;
 
+use elara_base::history::Value;
 use elara_base::trace::Interest;
 
-use crate::models::KeyValue;
+use crate::models::{KeyValue, SequentialSpecification};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
-use crate::{Property, Severity, When};
+use crate::{Checker, Property, Severity, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -62,6 +63,17 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     needs: "the history",
     build: Build::Once(|_| Box::new(Linearizability::new(&KeyValue::ALL))),
 };
+
+/// The online checker for the model of a workload.
+///
+/// It is not generic, so that the search is compiled in this crate, which test profiles optimise.
+#[must_use]
+#[inline(never)]
+pub fn online_checker(
+    model: &'static (dyn SequentialSpecification<State = Value> + Sync),
+) -> Box<dyn Checker> {
+    Box::new(Linearizability::new(model))
+}
 
 pub use online::Linearizability;
 pub(in crate::histories) use segment::check_recording;
