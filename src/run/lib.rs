@@ -31,6 +31,7 @@ pub mod state;
 mod stop;
 pub mod systems;
 pub mod untested;
+mod validation;
 pub mod variations;
 mod verdict;
 pub mod warnings;
@@ -156,7 +157,7 @@ pub fn run_until(
         return Err(RunError::new(message));
     }
 
-    scenario.validate()?;
+    validation::validate(scenario)?;
     checker_selection::validate_names(system, scenario, &options.annotations)?;
     run_valid(system, scenario, options, stop)
 }
@@ -393,7 +394,7 @@ fn with_simulation<T: Send>(
     };
 
     let experiment = draw()?;
-    let config = &system_config(&experiment.scenario, &without)?;
+    let config = &system_config(&experiment.scenario, &without)?.with_seed(seed);
     let scheduled = experiment.scenario.faults.iter().map(|scheduled| scheduled.fault.kind());
     let fault_kinds: Vec<_> = scheduled.chain(experiment.possible_kinds.iter().copied()).collect();
 
