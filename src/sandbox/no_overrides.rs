@@ -24,6 +24,12 @@ pub(crate) fn exit_at_once(code: i32) -> ! {
     std::process::exit(code)
 }
 
+/// No descriptor is simulated here.
+#[cfg(target_os = "linux")]
+pub fn owned_descriptor(_open: impl FnOnce(i32)) -> std::os::fd::OwnedFd {
+    unreachable!("no call of the C library is served");
+}
+
 /// No thread of a pool can start here.
 pub(crate) mod threads {
     use crate::Run;

@@ -1,15 +1,28 @@
 //! Finds out whether a thread waits for another run, or for a thread of its own node.
 //!
 //! A futex does not say who holds its lock. But a run releases a shared lock in the turn in which
-//! it has taken it. So a lock that is still held after each other run has ended its current turn is
-//! not held by any of them. This is the grace period of read-copy-update.
+//! it has taken it, and then wakes the futex. So if each other run has ended its current turn, and
+//! nobody has woken the futex, none of them holds the lock. This is the grace period of
+//! read-copy-update.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::fatal::Watch;
 
 static RUNS: Mutex<Vec<Arc<Watch>>> = Mutex::new(Vec::new());
+
+/// The number of times that any thread has woken a futex, by a hash of its address.
+static WAKES: [AtomicU64; 251] = [const { AtomicU64::new(0) }; 251];
+
+pub(crate) fn count_wake(futex: usize) {
+    WAKES[futex % WAKES.len()].fetch_add(1, Ordering::SeqCst);
+}
+
+/// A number that changes whenever this futex is woken, and sometimes when another one is.
+pub(crate) fn wake_count(futex: usize) -> u64 {
+    WAKES[futex % WAKES.len()].load(Ordering::SeqCst)
+}
 
 fn runs() -> MutexGuard<'static, Vec<Arc<Watch>>> {
     RUNS.lock().unwrap_or_else(PoisonError::into_inner)

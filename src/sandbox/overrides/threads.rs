@@ -13,7 +13,7 @@ use std::{io, mem, ptr};
 use libc::{c_int, c_long, c_void, pthread_attr_t, pthread_t, sem_t, timespec};
 
 use super::{fail_with_errno, length_of_wait, posix, refuses, timespec_of, with_signal_handlers};
-use crate::other_runs::GracePeriod;
+use crate::other_runs::{GracePeriod, count_wake, wake_count};
 use crate::{Escape, Run, end_process, in_turn, on_run};
 
 const LOCKED_OUT: &str = "waits for a lock that a node's blocking work may hold; read that state \
@@ -253,6 +253,7 @@ pub(super) unsafe fn futex(
     let is_on_wall = operation & libc::FUTEX_CLOCK_REALTIME != 0;
     let clock = match operation & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAKE => {
+            count_wake(address.addr());
             let woken = posix()?.wake(address.addr(), value as usize);
             return (woken == value as usize).then_some(woken as c_long);
         }
@@ -286,7 +287,7 @@ impl Wait<'_> {
     }
 
     fn is_over(&self) -> bool {
-        self.word.load(Ordering::Relaxed) != self.expected
+        self.word.load(Ordering::SeqCst) != self.expected
     }
 
     /// Waits for this long on the node's clock.
@@ -315,22 +316,34 @@ impl Wait<'_> {
             return None;
         }
 
-        // A lock on the heap may be shared with other runs, as the output of a test is.
-        let mut grace = GracePeriod::begin(run.watch);
-        while !grace.is_over() {
-            if self.in_real_time(run, RETRY_PERIOD) {
-                return Some(0);
-            }
-        }
-        drop(grace);
-
         let is_woken = match posix() {
-            _ if self.is_over() => true,
+            _ if self.ends_through_other_runs(run) => true,
             Some(posix) if is_pool_thread() => posix.wait(Some(self.address()), None),
             Some(posix) => posix.block(self.address()),
             None => end_process(LOCKED_OUT),
         };
         is_woken.then_some(0)
+    }
+
+    /// Waits for as long as another run may hold the lock. They share some locks on the heap, such as
+    /// that of a test's output. Returns whether the wait is over.
+    fn ends_through_other_runs(&self, run: &Run<'_>) -> bool {
+        loop {
+            let wakes = wake_count(self.address());
+            if self.is_over() {
+                return true;
+            }
+
+            let mut grace = GracePeriod::begin(run.watch);
+            while !grace.is_over() {
+                if self.in_real_time(run, RETRY_PERIOD) {
+                    return true;
+                }
+            }
+            if wake_count(self.address()) == wakes {
+                return false;
+            }
+        }
     }
 
     /// Whether the word is in a static, such as the lock of the standard output.

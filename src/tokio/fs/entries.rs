@@ -1,4 +1,5 @@
-//! The entries of a directory, and their metadata.
+//! The entries of a directory, and metadata, on platforms where the real types cannot describe the
+//! simulated disk.
 
 use std::ffi::OsString;
 use std::io;
@@ -7,9 +8,9 @@ use std::path::{Path, PathBuf};
 use elara_base::node::context::Disk;
 use elara_base::node::inodes::DiskTarget;
 
+use super::File;
 use super::calls::{self, on_disk};
-use super::metadata;
-use crate::process::{JobError, Process};
+use crate::process::{Either, JobError, Process};
 
 /// The part of [`std::fs::Metadata`] that the simulated disk has.
 #[derive(Clone, Debug)]
@@ -20,14 +21,14 @@ pub struct Metadata {
 
 #[expect(clippy::len_without_is_empty, reason = "the real type has none")]
 impl Metadata {
-    pub(super) fn of_real(real: &std::fs::Metadata) -> Self {
+    fn of_real(real: &std::fs::Metadata) -> Self {
         Self {
             len: real.len(),
             file_type: FileType { is_dir: real.is_dir(), is_file: real.is_file() },
         }
     }
 
-    pub(super) fn on_disk(disk: &mut Disk<'_>, target: DiskTarget<'_>) -> Result<Self, JobError> {
+    fn on_disk(disk: &mut Disk<'_>, target: DiskTarget<'_>) -> Result<Self, JobError> {
         let found = disk.metadata(target)?;
         let file_type = FileType { is_dir: found.is_directory, is_file: !found.is_directory };
         Ok(Self { len: found.len, file_type })
@@ -55,6 +56,29 @@ impl Metadata {
     #[must_use]
     pub const fn file_type(&self) -> FileType {
         self.file_type
+    }
+}
+
+/// The length and the type of a file or a directory.
+pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
+    let Some(process) = Process::current() else {
+        return Ok(Metadata::of_real(&tokio::fs::metadata(path).await?));
+    };
+    let path = on_disk(path)?;
+    process.submit(move |disk| Metadata::on_disk(disk, DiskTarget::Path(&path))).await
+}
+
+impl File {
+    /// Its length and its type.
+    pub async fn metadata(&self) -> io::Result<Metadata> {
+        match &self.0 {
+            Either::Real(file) => Ok(Metadata::of_real(&file.metadata().await?)),
+            Either::Simulated(handle) => {
+                let file = std::sync::Arc::clone(&handle.file);
+                let process = &handle.file.process;
+                process.submit(move |disk| file.with_target(disk, Metadata::on_disk)).await
+            }
+        }
     }
 }
 

@@ -1,13 +1,12 @@
 //! Open files.
 
-use std::io::{self, ErrorKind, SeekFrom};
+use std::io::{self, ErrorKind, IoSlice, SeekFrom};
 use std::path::Path;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
-use super::Metadata;
 use super::calls::{on_disk, require};
 use super::open_file::Access;
 use super::simulated::SimulatedFile;
@@ -23,6 +22,9 @@ pub struct OpenOptions {
     truncate: bool,
     create: bool,
     create_new: bool,
+    pub(super) real: tokio::fs::OpenOptions,
+    /// Whether `real` has further options, which only tokio's own files know.
+    pub(super) has_others: bool,
 }
 
 impl OpenOptions {
@@ -33,44 +35,50 @@ impl OpenOptions {
     }
 
     /// Whether the file can be read.
-    pub const fn read(&mut self, read: bool) -> &mut Self {
+    pub fn read(&mut self, read: bool) -> &mut Self {
         self.read = read;
+        self.real.read(read);
         self
     }
 
     /// Whether the file can be written.
-    pub const fn write(&mut self, write: bool) -> &mut Self {
+    pub fn write(&mut self, write: bool) -> &mut Self {
         self.write = write;
+        self.real.write(write);
         self
     }
 
     /// Whether each write goes to the end of the file.
-    pub const fn append(&mut self, append: bool) -> &mut Self {
+    pub fn append(&mut self, append: bool) -> &mut Self {
         self.append = append;
+        self.real.append(append);
         self
     }
 
     /// Whether an existing file is emptied.
-    pub const fn truncate(&mut self, truncate: bool) -> &mut Self {
+    pub fn truncate(&mut self, truncate: bool) -> &mut Self {
         self.truncate = truncate;
+        self.real.truncate(truncate);
         self
     }
 
     /// Whether a missing file is created.
-    pub const fn create(&mut self, create: bool) -> &mut Self {
+    pub fn create(&mut self, create: bool) -> &mut Self {
         self.create = create;
+        self.real.create(create);
         self
     }
 
     /// Whether the file is created, and must not exist.
-    pub const fn create_new(&mut self, create_new: bool) -> &mut Self {
+    pub fn create_new(&mut self, create_new: bool) -> &mut Self {
         self.create_new = create_new;
+        self.real.create_new(create_new);
         self
     }
 
     /// The flags of the call. It fails for the combinations that the standard library refuses.
     pub(super) fn access(&self) -> JobResult<Access> {
-        let &Self { read, write, append, truncate, create, create_new } = self;
+        let &Self { read, write, append, truncate, create, create_new, .. } = self;
         let is_valid = if append {
             !truncate || create_new
         } else {
@@ -85,22 +93,20 @@ impl OpenOptions {
 
     /// Opens a file with these options.
     pub async fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
-        if let Some(process) = Process::current() {
+        if let Some(process) = Process::current()
+            && !self.has_others
+        {
             let file = SimulatedFile::open(process, on_disk(path)?, self.clone()).await?;
             return Ok(File(Either::Simulated(file)));
         }
-
-        let mut options = tokio::fs::OpenOptions::new();
-        options.read(self.read).write(self.write).append(self.append).truncate(self.truncate);
-        options.create(self.create).create_new(self.create_new);
-        Ok(File(Either::Real(options.open(path).await?)))
+        Ok(File(Either::Real(self.real.open(path).await?)))
     }
 }
 
 /// As [`tokio::fs::File`]. As there, a write returns before it has reached the operating system,
 /// and only the next write or `flush` reports its error.
 #[derive(Debug)]
-pub struct File(Either<tokio::fs::File, SimulatedFile>);
+pub struct File(pub(super) Either<tokio::fs::File, SimulatedFile>);
 
 impl File {
     /// Options that are all off.
@@ -139,14 +145,6 @@ impl File {
         either!(&self.0, file => file.set_len(size).await)
     }
 
-    /// Its length and its type.
-    pub async fn metadata(&self) -> io::Result<Metadata> {
-        match &self.0 {
-            Either::Real(file) => Ok(Metadata::of_real(&file.metadata().await?)),
-            Either::Simulated(file) => file.metadata().await,
-        }
-    }
-
     /// Another handle, which shares the position with this one.
     pub async fn try_clone(&self) -> io::Result<Self> {
         Ok(Self(match &self.0 {
@@ -173,6 +171,18 @@ impl AsyncWrite for File {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         either!(&mut self.0, file => Pin::new(file).poll_write(context, bytes))
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        either!(&mut self.0, file => Pin::new(file).poll_write_vectored(context, parts))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -75,8 +75,12 @@ impl Table {
 
 pub(super) fn insert(object: Object) -> Fd {
     let fd = new_descriptor();
-    process().table().entries.insert(fd, Entry { object, registration: None });
+    insert_at(fd, object);
     fd
+}
+
+pub(super) fn insert_at(fd: Fd, object: Object) {
+    process().table().entries.insert(fd, Entry { object, registration: None });
 }
 
 pub(super) fn get(fd: Fd) -> Result<Object> {

@@ -1,7 +1,9 @@
 //! The cases. The module around this one chooses the types.
 
-use std::io::{ErrorKind, Result, SeekFrom};
+use std::io::{ErrorKind, IoSlice, Result, SeekFrom, Write};
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
@@ -9,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::fs::{self, File};
 use super::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
-use crate::common::MILLISECOND;
+use crate::common::{MILLISECOND, SECOND};
 use crate::conformance::Call;
 
 fn kind<T>(result: Result<T>) -> Option<ErrorKind> {
@@ -242,6 +244,39 @@ pub async fn errors_of_files_have_their_numbers(folder: &Path) -> Result<()> {
     assert_eq!(number(fs::write(folder, "").await), Some(21));
     assert_eq!(number(fs::write(folder.join("k".repeat(256)), "").await), Some(36));
     fs::write(folder.join("k".repeat(255)), "").await
+}
+
+pub async fn a_file_has_a_mode_a_time_and_a_descriptor(folder: &Path) -> Result<()> {
+    let path = folder.join("key");
+    File::options().write(true).create(true).mode(0o600).open(&path).await?;
+    let mut file = File::options().append(true).open(&path).await?;
+    assert_eq!(file.metadata().await?.permissions().mode() & 0o777, 0o600);
+    file.set_permissions(PermissionsExt::from_mode(0o640)).await?;
+
+    file.write_all(b"a").await?;
+    file.flush().await?;
+    std::fs::File::from(file.as_fd().try_clone_to_owned()?).write_all(b"b")?;
+    file.write_all(b"c").await?;
+    let mut file = file.into_std().await;
+    file.write_all(b"d")?;
+    File::from_std(file).sync_all().await?;
+    assert_eq!(fs::read(&path).await?, b"abcd");
+
+    let found = fs::metadata(&path).await?;
+    assert!(found.modified()?.elapsed().unwrap() < 60 * SECOND && !found.file_type().is_symlink());
+    assert_eq!(found.permissions().mode() & 0o777, 0o640);
+    Ok(())
+}
+
+pub async fn a_vectored_write_takes_all_parts_that_fit(folder: &Path) -> Result<()> {
+    let parts = [IoSlice::new(b"head"), IoSlice::new(b"body")];
+    let mut file = File::create(folder.join("log")).await?;
+    assert_eq!(file.write_vectored(&parts).await?, 8);
+    file.set_max_buf_size(6);
+    assert_eq!(file.write_vectored(&parts).await?, 6);
+    file.flush().await?;
+    assert_eq!(fs::read(folder.join("log")).await?, b"headbodyheadbo");
+    Ok(())
 }
 
 /// The result of each call, as a text.
