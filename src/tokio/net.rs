@@ -4,10 +4,20 @@
 //! the loopback addresses, one IPv4 address and its name. TCP retransmits and has flow control, so
 //! a connection survives a partition. A crash closes the node's connections; after a power failure
 //! they are silent, until the restarted node resets them.
+//!
+//! On Linux with glibc, tokio's own sockets work in a node too. These cost less there, and
+//! dereference to those for the methods that they lack.
 
 #![expect(clippy::missing_errors_doc, reason = "the errors are those of tokio's functions")]
 
 mod frameworks;
+#[cfg(all(
+    target_os = "linux",
+    target_env = "gnu",
+    not(target_feature = "crt-static"),
+    any(target_arch = "x86_64", target_arch = "aarch64")
+))]
+mod linux;
 mod lookup;
 mod stream;
 pub mod tcp;

@@ -6,7 +6,9 @@ pub mod net {
 
     /// The halves of a stream.
     pub mod tcp {
-        pub use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
+        pub use tokio::net::tcp::{
+            OwnedReadHalf, OwnedWriteHalf, ReadHalf, ReuniteError, WriteHalf,
+        };
     }
 }
 

@@ -7,17 +7,13 @@ mod store;
 
 use std::convert::Infallible;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use elara_tokio::net::{TcpListener, TcpStream};
 use elara_tokio::{Operation, Value};
-use hyper_util::rt::TokioIo;
 use tokio::sync::Mutex;
 use tonic::body::Body;
 use tonic::codegen::http::uri::PathAndQuery;
-use tonic::codegen::tokio_stream::Stream;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::{NamedService, UnaryService};
 use tonic::transport::{Channel, Server};
@@ -85,29 +81,15 @@ impl UnaryService<Entry> for StoreService {
     }
 }
 
-/// The connections of a listener.
-struct Incoming(TcpListener);
-
-impl Stream for Incoming {
-    type Item = io::Result<TcpStream>;
-
-    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.0.poll_accept(context).map_ok(|(stream, _)| stream).map(Some)
-    }
-}
-
 async fn serve(syncs: bool) -> io::Result<()> {
     let store = Arc::new(Mutex::new(Store::open(syncs).await?));
     let service = StoreService { store, writes: false };
-    let incoming = Incoming(TcpListener::bind("0.0.0.0:50051").await?);
-    Server::builder().serve_with_incoming(service, incoming).await.map_err(io::Error::other)
+    Server::builder().serve(([0; 4], 50_051).into(), service).await.map_err(io::Error::other)
 }
 
 /// Clients on all nodes use the service on the first node.
 async fn ask(operation: Operation) -> io::Result<Value> {
-    let connector =
-        tower::service_fn(|_| async { TcpStream::connect("n1:50051").await.map(TokioIo::new) });
-    let channel = Channel::from_static("http://n1:50051").connect_with_connector(connector).await;
+    let channel = Channel::from_static("http://n1:50051").connect().await;
     let mut client = tonic::client::Grpc::new(channel.map_err(io::Error::other)?);
     client.ready().await.map_err(io::Error::other)?;
     let path = PathAndQuery::from_static(if operation.function == "read" { READ } else { WRITE });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use elara_tokio::fs::{self, File};
+use tokio::fs::{self, File};
 use tokio::io::AsyncWriteExt;
 
 pub struct Store {

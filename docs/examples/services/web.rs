@@ -1,4 +1,4 @@
-//! A web service with the published crates axum and hyper.
+//! A web service on axum, and its client on reqwest. Only the tests at the end know of elara.
 
 mod repeated;
 mod store;
@@ -7,13 +7,10 @@ use std::io;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::{Body, to_bytes};
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
-use elara_tokio::net::{TcpListener, TcpStream};
 use elara_tokio::{Operation, Value};
-use hyper::Request;
-use hyper_util::rt::TokioIo;
+use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 
 use crate::store::Store;
@@ -41,23 +38,22 @@ async fn write(State(store): State<Shared>, Path((key, value)): Path<(String, St
 }
 
 /// Clients on all nodes use the service on the first node.
-async fn ask(Operation { function, key, value }: Operation) -> elara_tokio::Result<Value> {
-    let stream = TokioIo::new(TcpStream::connect("n1:8080").await?);
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
-    tokio::spawn(connection);
+async fn ask(client: &reqwest::Client, operation: Operation) -> reqwest::Result<Value> {
+    let Operation { function, key, value } = operation;
     let request = match &*function {
-        "read" => Request::get(format!("/{key}")),
-        _ => Request::post(format!("/{key}/{value}")),
+        "read" => client.get(format!("http://n1:8080/{key}")),
+        _ => client.post(format!("http://n1:8080/{key}/{value}")),
     };
-    let response = sender.send_request(request.body(Body::empty())?).await?;
-    assert!(response.status().is_success());
-    let body = to_bytes(Body::new(response.into_body()), usize::MAX).await?;
-    Ok(str::from_utf8(&body)?.parse().map_or(value, Value::Int))
+    let body = request.send().await?.error_for_status()?.text().await?;
+    Ok(body.parse().map_or(value, Value::Int))
 }
 
-fn cluster(syncs: bool) -> elara_tokio::Cluster {
-    elara_tokio::service(async move |_| Ok(serve(syncs).await?))
-        .client(&["read", "write"], async |_, operation| ask(operation).await)
+fn cluster(syncs: bool) -> elara_tokio::Cluster<reqwest::Client> {
+    elara_tokio::service(async move |host| {
+        tokio::spawn(async move { host.exit(format!("{:?}", serve(syncs).await)) });
+        Ok(reqwest::Client::builder().no_proxy().build()?)
+    })
+    .client(&["read", "write"], async |node, operation| ask(node.service().await, operation).await)
 }
 
 #[test]

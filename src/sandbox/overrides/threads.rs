@@ -197,6 +197,7 @@ fn with_current<R>(use_shared: impl FnOnce(&Shared) -> R) -> Option<R> {
 }
 
 /// Calls `use_run` on a thread of a pool; `None` on another thread.
+#[cold]
 pub(crate) fn on_pool_thread<R>(use_run: impl FnOnce(&Run<'_>) -> R) -> Option<R> {
     // SAFETY: this thread runs only within `resume`, whose caller keeps the run alive.
     with_current(|shared| use_run(unsafe { &*shared.run }))

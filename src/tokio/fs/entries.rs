@@ -10,7 +10,8 @@ use elara_base::node::inodes::DiskTarget;
 
 use super::File;
 use super::calls::{self, on_disk};
-use crate::process::{Either, JobError, Process};
+use crate::handle::Either;
+use crate::process::{JobError, Process};
 
 /// The part of [`std::fs::Metadata`] that the simulated disk has.
 #[derive(Clone, Debug)]

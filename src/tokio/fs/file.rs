@@ -10,7 +10,8 @@ use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 use super::calls::{on_disk, require};
 use super::open_file::Access;
 use super::simulated::SimulatedFile;
-use crate::process::{Either, JobResult, Process, either};
+use crate::handle::{Either, either};
+use crate::process::{JobResult, Process};
 
 /// As [`tokio::fs::OpenOptions`].
 #[derive(Clone, Debug, Default)]

@@ -12,7 +12,8 @@ pub use tokio::fs::{DirEntry, ReadDir, read_dir};
 
 use super::simulated::SimulatedFile;
 use super::{File, OpenOptions};
-use crate::process::{Either, Process};
+use crate::handle::Either;
+use crate::process::Process;
 
 /// As [`tokio::fs::metadata`].
 pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
@@ -48,7 +49,7 @@ impl From<std::fs::OpenOptions> for OpenOptions {
 
 impl SimulatedFile {
     fn as_std(&self) -> &std::fs::File {
-        self.as_std.get_or_init(|| crate::posix::descriptor_of(Arc::clone(&self.file)).into())
+        self.as_std.get_or_init(|| crate::posix::descriptor_of_file(Arc::clone(&self.file)).into())
     }
 
     fn into_std(mut self) -> std::fs::File {

@@ -10,12 +10,13 @@ use tokio::io::ReadBuf;
 
 use super::lookup::{ToSocketAddrs, try_each};
 use super::tcp::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
+use crate::handle::{Either, Socket, either};
 use crate::network::tcp::{SimulatedListener, SimulatedStream};
-use crate::process::{Either, Process, either};
+use crate::process::Process;
 
 /// As [`tokio::net::TcpListener`]. A simulated one has no limit on its backlog.
 #[derive(Debug)]
-pub struct TcpListener(Either<tokio::net::TcpListener, SimulatedListener>);
+pub struct TcpListener(pub(super) Socket<tokio::net::TcpListener, SimulatedListener>);
 
 impl TcpListener {
     /// Listens at an address. The port 0 means any free one.
@@ -24,7 +25,7 @@ impl TcpListener {
             return Ok(Self(Either::Real(tokio::net::TcpListener::bind(address).await?)));
         };
         let bind = |address| future::ready(SimulatedListener::bind(&process, address));
-        Ok(Self(Either::Simulated(try_each(address, bind).await?)))
+        Ok(Self(Either::Simulated(try_each(address, bind).await?.into())))
     }
 
     /// Waits for a connection, and returns it with the address of its other end.
@@ -48,7 +49,7 @@ impl TcpListener {
             }
             Either::Simulated(listener) => listener
                 .poll_accept(context)
-                .map_ok(|(stream, peer)| (Either::Simulated(stream), peer)),
+                .map_ok(|(stream, peer)| (Either::Simulated(stream.into()), peer)),
         })?;
         Poll::Ready(Ok((TcpStream(stream), peer)))
     }
@@ -61,7 +62,7 @@ impl TcpListener {
 
 /// As [`tokio::net::TcpStream`].
 #[derive(Debug)]
-pub struct TcpStream(Either<tokio::net::TcpStream, SimulatedStream>);
+pub struct TcpStream(pub(super) Socket<tokio::net::TcpStream, SimulatedStream>);
 
 impl TcpStream {
     /// Opens a connection.
@@ -70,7 +71,7 @@ impl TcpStream {
             return Ok(Self(Either::Real(tokio::net::TcpStream::connect(address).await?)));
         };
         let connect = |address| SimulatedStream::connect(&process, address);
-        Ok(Self(Either::Simulated(try_each(address, connect).await?)))
+        Ok(Self(Either::Simulated(try_each(address, connect).await?.into())))
     }
 
     /// The address of this end.
@@ -151,7 +152,7 @@ impl TcpStream {
     #[must_use]
     pub fn into_split(self) -> (OwnedReadHalf, OwnedWriteHalf) {
         let stream = Arc::new(self);
-        (OwnedReadHalf(Arc::clone(&stream)), OwnedWriteHalf(stream))
+        (OwnedReadHalf(Arc::clone(&stream)), OwnedWriteHalf(stream, true))
     }
 
     /// `poll_read` through a shared reference, so that the halves of a stream can use it too. A

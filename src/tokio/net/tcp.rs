@@ -1,10 +1,10 @@
 //! The halves of a [`TcpStream`], as in [`tokio::net::tcp`].
 
-use std::io;
 use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::{fmt, io};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -24,11 +24,52 @@ pub struct OwnedReadHalf(pub(super) Arc<TcpStream>);
 
 /// The writing half of [`TcpStream::into_split`].
 #[derive(Debug)]
-pub struct OwnedWriteHalf(pub(super) Arc<TcpStream>);
+pub struct OwnedWriteHalf(
+    pub(super) Arc<TcpStream>,
+    /// Whether dropping it shuts its direction down.
+    pub(super) bool,
+);
+
+/// The error of [`OwnedReadHalf::reunite`], with the two halves.
+#[derive(Debug)]
+pub struct ReuniteError(pub OwnedReadHalf, pub OwnedWriteHalf);
+
+impl fmt::Display for ReuniteError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("tried to reunite halves that are not from the same socket")
+    }
+}
+
+impl std::error::Error for ReuniteError {}
+
+impl OwnedReadHalf {
+    /// Puts the two halves of one stream together again.
+    pub fn reunite(self, other: OwnedWriteHalf) -> Result<TcpStream, ReuniteError> {
+        if !Arc::ptr_eq(&self.0, &other.0) {
+            return Err(ReuniteError(self, other));
+        }
+        other.forget();
+        Ok(Arc::into_inner(self.0).expect("a stream has two halves"))
+    }
+}
+
+impl OwnedWriteHalf {
+    /// Puts the two halves of one stream together again.
+    pub fn reunite(self, other: OwnedReadHalf) -> Result<TcpStream, ReuniteError> {
+        other.reunite(self)
+    }
+
+    /// Drops it, and leaves its direction open until the other half is dropped.
+    pub fn forget(mut self) {
+        self.1 = false;
+    }
+}
 
 impl Drop for OwnedWriteHalf {
     fn drop(&mut self) {
-        self.shut_down();
+        if self.1 {
+            self.shut_down();
+        }
     }
 }
 

@@ -7,12 +7,13 @@ use std::{future, io};
 use tokio::io::ReadBuf;
 
 use super::lookup::{ToSocketAddrs, invalid, lookup_host, try_each};
+use crate::handle::{Either, Socket, either};
 use crate::network::udp::SimulatedUdp;
-use crate::process::{Either, Process, either};
+use crate::process::Process;
 
 /// As [`tokio::net::UdpSocket`], without broadcast and multicast.
 #[derive(Debug)]
-pub struct UdpSocket(Either<tokio::net::UdpSocket, SimulatedUdp>);
+pub struct UdpSocket(pub(super) Socket<tokio::net::UdpSocket, SimulatedUdp>);
 
 impl UdpSocket {
     /// Opens a socket at an address. The port 0 means any free one.
@@ -21,7 +22,7 @@ impl UdpSocket {
             return Ok(Self(Either::Real(tokio::net::UdpSocket::bind(address).await?)));
         };
         let bind = |address| future::ready(SimulatedUdp::bind(&process, address));
-        Ok(Self(Either::Simulated(try_each(address, bind).await?)))
+        Ok(Self(Either::Simulated(try_each(address, bind).await?.into())))
     }
 
     /// Sets the only peer from which it receives, and to which [`send`](Self::send) sends.

@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::io::{ErrorKind, Result};
 use std::mem::MaybeUninit;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -38,13 +38,13 @@ struct State {
     endpoint: Endpoint,
 }
 
-enum Endpoint {
+pub(crate) enum Endpoint {
     Unbound,
     /// A TCP socket that has a port, and does not listen.
-    Bound(SimulatedListener),
-    Listener(SimulatedListener),
-    Stream(SimulatedStream),
-    Udp(SimulatedUdp),
+    Bound(Arc<SimulatedListener>),
+    Listener(Arc<SimulatedListener>),
+    Stream(Arc<SimulatedStream>),
+    Udp(Arc<SimulatedUdp>),
 }
 
 /// Waits for a future in blocking work. It fails with `WouldBlock` after the timeout. A task that
@@ -71,6 +71,25 @@ impl Socket {
         };
         let state = State::new(style, Options::default(), Endpoint::Unbound);
         Ok(Self { is_ipv6, is_tcp, state: state.into() })
+    }
+
+    /// The socket around one of our own types.
+    pub fn of(endpoint: Endpoint) -> Self {
+        let address = match &endpoint {
+            Endpoint::Bound(listener) | Endpoint::Listener(listener) => listener.local_addr().ok(),
+            Endpoint::Stream(stream) => stream.local_addr().ok(),
+            Endpoint::Udp(socket) => socket.local_addr().ok(),
+            Endpoint::Unbound => None,
+        };
+        Self {
+            is_ipv6: address.is_some_and(|address| address.is_ipv6()),
+            is_tcp: !matches!(endpoint, Endpoint::Udp(_)),
+            state: State {
+                address,
+                ..State::new(libc::SOCK_NONBLOCK, Options::default(), endpoint)
+            }
+            .into(),
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -113,10 +132,11 @@ impl Socket {
 
         let bound = if self.is_tcp {
             let listener = SimulatedListener::reserve(&process(), local);
-            listener.and_then(|listener| Ok((listener.local_addr()?, Endpoint::Bound(listener))))
+            listener
+                .and_then(|listener| Ok((listener.local_addr()?, Endpoint::Bound(listener.into()))))
         } else {
             let socket = SimulatedUdp::bind(&process(), local);
-            socket.and_then(|socket| Ok((socket.local_addr()?, Endpoint::Udp(socket))))
+            socket.and_then(|socket| Ok((socket.local_addr()?, Endpoint::Udp(socket.into()))))
         };
         let (local, endpoint) = match bound {
             Err(error)
@@ -166,7 +186,7 @@ impl Socket {
                 return Err(ErrorKind::InvalidInput.into());
             };
             let (stream, peer) = listener.try_accept()?;
-            let state = State::new(flags, state.options.clone(), Endpoint::Stream(stream));
+            let state = State::new(flags, state.options.clone(), Endpoint::Stream(stream.into()));
             state.apply_options();
             Ok((Self { state: state.into(), ..*self }, peer))
         })
@@ -185,7 +205,7 @@ impl Socket {
             Endpoint::Bound(reserved) => Some(reserved.local_addr()?),
             Endpoint::Listener(_) | Endpoint::Stream(_) => return Err(os_error(libc::EISCONN)),
         };
-        state.endpoint = Endpoint::Stream(SimulatedStream::open(&process(), from, peer)?);
+        state.endpoint = Endpoint::Stream(SimulatedStream::open(&process(), from, peer)?.into());
         state.apply_options();
         if !state.is_blocking {
             return Err(os_error(libc::EINPROGRESS));

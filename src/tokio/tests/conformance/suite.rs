@@ -6,7 +6,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt, Interest};
 use tokio::time::{sleep, timeout};
 
 use super::fs::{self, File};
@@ -214,6 +214,26 @@ pub async fn a_stream_has_no_peer_after_a_reset(_: &Path) -> Result<()> {
     assert_eq!(kind(client.peer_addr()), Some(ErrorKind::NotConnected));
     client.local_addr()?;
     client.shutdown().await
+}
+
+pub async fn sockets_have_descriptors_and_all_methods(_: &Path) -> Result<()> {
+    let (client, server) = pair().await?;
+    let (reader, writer) = client.into_split();
+    let mut client = TcpStream::from_std(reader.reunite(writer).unwrap().into_std()?)?;
+    client.write_all(b"ab").await?;
+    let mut bytes = Vec::new();
+    assert!(server.ready(Interest::READABLE).await?.is_readable());
+    assert_eq!(server.try_read_buf(&mut bytes)?, 2);
+
+    socket2::SockRef::from(&server).set_linger(Some(std::time::Duration::ZERO))?;
+    drop(server);
+    assert_eq!(kind(client.read_u8().await), Some(ErrorKind::ConnectionReset));
+
+    let socket = UdpSocket::bind("127.0.0.1:0").await?;
+    socket.send_to(b"c", socket.local_addr()?).await?;
+    assert_eq!(socket.recv_buf_from(&mut bytes).await?, (1, socket.local_addr()?));
+    assert_eq!(bytes, b"abc");
+    Ok(())
 }
 
 pub async fn a_burst_of_large_datagrams_overflows_the_buffer(_: &Path) -> Result<()> {
