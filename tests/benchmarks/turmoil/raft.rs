@@ -25,8 +25,8 @@ pub fn cluster() -> elara_tokio::Cluster<replicated_map::server::Server> {
     on_elara::cluster().set("workload.routing=leader")
 }
 
-pub fn run_turmoil(seed: u64) -> u64 {
-    let (mut simulation, operations) = (crate::new_turmoil(seed), Rc::new(Cell::new(0)));
+pub fn run_turmoil(seed: u64, length: Duration) -> u64 {
+    let (mut simulation, operations) = (crate::new_turmoil(seed, length), Rc::new(Cell::new(0)));
     let all = [1, 2, 3, 4, 5].map(|last| SocketAddr::from(([10, 0, 0, last], 7000)));
     for (id, address) in all.into_iter().enumerate() {
         let operations = Rc::clone(&operations);
@@ -45,7 +45,7 @@ pub fn run_turmoil(seed: u64) -> u64 {
             }
         });
     }
-    crate::finish_turmoil(simulation, crate::LENGTH);
+    crate::finish_turmoil(simulation, length);
     operations.get()
 }
 
