@@ -4,6 +4,7 @@ pub mod crash_test;
 pub mod program;
 pub mod sweep;
 
+use std::io;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -346,8 +347,8 @@ fn parse_breakpoint(text: &str) -> Result<(String, Instant), String> {
 
 #[derive(Clone, Copy, Debug)]
 pub enum TraceFormat {
-    /// This function renders the events after the run.
-    Events(fn(&RunReport) -> String),
+    /// This function writes the events after the run.
+    Events(fn(&RunReport, &mut dyn io::Write) -> io::Result<()>),
     /// The packets are written during the run.
     Packets,
 }
@@ -355,8 +356,11 @@ pub enum TraceFormat {
 /// The formats of a trace, by file extension. A name without an extension, such as a pipe, gets the
 /// first one.
 const TRACE_FORMATS: [(&str, TraceFormat); 3] = [
-    (".jsonl", TraceFormat::Events(trace::json_lines)),
-    (".perfetto.json", TraceFormat::Events(perfetto::render)),
+    (".jsonl", TraceFormat::Events(trace::write_json_lines)),
+    (
+        ".perfetto.json",
+        TraceFormat::Events(|run, out| out.write_all(perfetto::render(run).as_bytes())),
+    ),
     (".pcap", TraceFormat::Packets),
 ];
 

@@ -4,6 +4,8 @@
 
 pub(super) mod claims;
 
+use std::io;
+
 use elara_base::history::HistoryEvent;
 use elara_base::node::Reply;
 use elara_base::node::disk::DiskFile;
@@ -17,6 +19,9 @@ use serde_json::{Value, json};
 /// The greatest number up to which JavaScript and `jq` round no integer.
 pub(super) const EXACT_INTEGER_MAX: u64 = 1 << 53;
 
+/// The record of a message, the most frequent event, has at most this many fields.
+const USUAL_FIELDS_MAX: usize = 11;
+
 type Fields = Vec<(&'static str, Value)>;
 
 /// The fields of one event, in order: its number and time, what caused it, where it happened, its
@@ -29,17 +34,28 @@ impl Serialize for Record {
     }
 }
 
-/// The trace, with one event per line.
-#[must_use]
-pub fn json_lines(run: &RunReport) -> String {
+/// Writes the trace, with one event per line. The text is larger than the trace in memory, so it is
+/// not collected first.
+///
+/// # Errors
+/// Those of `out`.
+pub fn write_json_lines(run: &RunReport, out: &mut dyn io::Write) -> io::Result<()> {
     let words = run.words();
-    let line = |event| serde_json::to_string(&Record::with_text(event, run, &words));
-    run.recording.trace.iter().map(|event| line(event).expect("it is plain data") + "\n").collect()
+    let mut line = Vec::new();
+    for event in &run.recording.trace {
+        line.clear();
+        serde_json::to_writer(&mut line, &Record::with_text(event, run, &words))?;
+        line.push(b'\n');
+        out.write_all(&line)?;
+    }
+    Ok(())
 }
 
 impl Record {
     pub fn of(event: &Event, run: &RunReport) -> Self {
-        let mut all = vec![("event", event.number.into()), ("at-ns", event.at.as_nanos().into())];
+        let mut all = Fields::with_capacity(USUAL_FIELDS_MAX);
+        all.push(("event", event.number.into()));
+        all.push(("at-ns", event.at.as_nanos().into()));
 
         if event.cause != 0 {
             all.push(("cause", event.cause.into()));
@@ -124,7 +140,7 @@ pub(super) fn kind(fact: &Fact) -> &'static str {
 
 #[deny(clippy::wildcard_enum_match_arm)]
 fn fields(event: &Event, run: &RunReport) -> Fields {
-    let name_of = |endpoint| json!(run.overview.endpoint_name(endpoint));
+    let name_of = |endpoint| Value::from(run.overview.endpoint_name(endpoint));
     match &event.fact {
         Fact::Started { incarnation } => vec![("incarnation", json!(incarnation))],
         Fact::Stopped(stop) => match stop {

@@ -38,8 +38,8 @@ pub(super) fn write_files(
     output: &OutputArguments,
 ) -> Result<(), Failure> {
     write_pictures(job, report, explanation, output)?;
-    if let Some(TraceFile { path, format: TraceFormat::Events(render) }) = &output.trace {
-        files::write_atomically(path, &render(report))?;
+    if let Some(TraceFile { path, format: TraceFormat::Events(write) }) = &output.trace {
+        files::stream_atomically(path, &|out| write(report, out))?;
     }
     if let Some(path) = &output.plot {
         files::write_atomically(path, &elara_report::plot::of_run(report))?;

@@ -37,7 +37,9 @@ fn a_line_has_the_names_of_nodes_and_clients_and_the_content_of_a_message() {
     run.recording.trace = vec![event(1, 0, Some(NodeId(2)), sent), event(2, 1, None, delivered)];
     run.recording.texts.insert(1, "Ok(7)".into());
 
-    let lines = json_lines(&run).replace('"', "'");
+    let mut bytes = Vec::new();
+    write_json_lines(&run, &mut bytes).unwrap();
+    let lines = String::from_utf8(bytes).unwrap().replace('"', "'");
     let expected = "\
 {'event':1,'at-ns':9,'on':'w1','kind':'sent','from':'w1','to':'c1',\
     'message':'reply','number':5,'text':'Ok(7)'}
