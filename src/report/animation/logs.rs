@@ -40,7 +40,32 @@ const CELLS_MAX: u64 = 70;
 struct EntryCell {
     index: u64,
     digest: u64,
-    class: String,
+    class: CellClass,
+}
+
+/// The CSS classes of a cell. A page has millions of cells, so only its bars get them as text.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct CellClass {
+    fill: Fill,
+    is_wrong: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fill {
+    Named(&'static str),
+    Colour(usize),
+    PaleColour(usize),
+}
+
+impl CellClass {
+    fn text(self) -> String {
+        let edge = if self.is_wrong { " edge-bad" } else { "" };
+        match self.fill {
+            Fill::Named(name) => format!("{name}{edge}"),
+            Fill::Colour(colour) => format!("g{colour}{edge}"),
+            Fill::PaleColour(colour) => format!("g{colour} f{edge}"),
+        }
+    }
 }
 
 /// The claims of a group's nodes.
@@ -253,7 +278,7 @@ impl<'a> Logs<'a> {
             } else {
                 format!("{owner}, index {first} to {last}")
             };
-            canvas.rect([from, y, (to - from - gap).max(1), ROW - 8], class, &title);
+            canvas.rect([from, y, (to - from - gap).max(1), ROW - 8], &class.text(), &title);
 
             if self.is_labelled() {
                 let content = self.label(*digest, to - from);
@@ -339,16 +364,16 @@ impl<'a> Logs<'a> {
             let rank =
                 self.generations.partition_point(|generation| *generation <= entry.generation);
             let colour = rank % COLOURS;
-            // CSS classes: `info` is dashed, `g0` to `g5` are the colours, and `f` makes them pale.
+            // The class `info` is dashed.
             let fill = match (entry.is_synced, self.is_labelled()) {
-                (false, _) => "info".to_owned(),
-                (true, true) if log.remark == DOWN => "box".to_owned(),
-                (true, true) => format!("g{colour} f"),
-                (true, false) => format!("g{colour}"),
+                (false, _) => Fill::Named("info"),
+                (true, true) if log.remark == DOWN => Fill::Named("box"),
+                (true, true) => Fill::PaleColour(colour),
+                (true, false) => Fill::Colour(colour),
             };
-            let edge =
-                if entry.is_wrong || is_contradicted(index, entry) { " edge-bad" } else { "" };
-            cells.push(EntryCell { index: *index, digest: entry.digest, class: fill + edge });
+            let class =
+                CellClass { fill, is_wrong: entry.is_wrong || is_contradicted(index, entry) };
+            cells.push(EntryCell { index: *index, digest: entry.digest, class });
         }
         self.draw_entries(canvas, &name, y, &cells);
 
@@ -394,11 +419,12 @@ impl Painter for Logs<'_> {
             y += ROW;
         }
 
-        let class = if self.is_labelled() { "lost" } else { "lost solid" };
+        let fill = Fill::Named(if self.is_labelled() { "lost" } else { "lost solid" });
+        let class = CellClass { fill, is_wrong: false };
         let mut lost = Vec::new();
         for (request, &(index, digest)) in &self.lost {
             if self.script.harm(*request, now).is_some() {
-                lost.push(EntryCell { index, digest, class: class.to_owned() });
+                lost.push(EntryCell { index, digest, class });
             }
         }
         lost.sort();
