@@ -38,6 +38,7 @@ pub fn append(out: &mut Vec<u8>, tail: LogTail, record: &RecordView<'_>) -> LogT
         "a payload is at most {PAYLOAD_BYTES_MAX} bytes"
     );
 
+    out.reserve(framed_bytes(record.payload.len()));
     let checksum = record.encode(tail.checksum, out);
     LogTail { index: record.index, generation: record.generation, checksum }
 }

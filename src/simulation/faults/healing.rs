@@ -46,7 +46,11 @@ impl Simulation {
     /// All faults, those that stop or pause nodes last: a node that resumes must find its disk and
     /// network healed.
     pub(super) fn healing_order(&self) -> Vec<FaultId> {
-        let mut order: Vec<FaultId> = (0..self.faults.injected.len() as FaultId).collect();
+        self.in_healing_order((0..self.faults.injected.len() as FaultId).collect())
+    }
+
+    /// Sorts these faults as [`healing_order`](Self::healing_order) does.
+    pub(super) fn in_healing_order(&self, mut order: Vec<FaultId>) -> Vec<FaultId> {
         sort_by_key(&mut order, |&fault_id| {
             self.scheduled_fault(fault_id).fault.traits().halts_nodes()
         });

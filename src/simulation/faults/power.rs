@@ -266,12 +266,13 @@ impl Simulation {
     /// Ends the faults that end now, so that a node which restarts at this moment finds a healthy
     /// disk.
     pub(super) fn end_due_faults(&mut self) {
-        for fault_id in self.healing_order() {
-            let lasts = self.scheduled_fault(fault_id).lasts;
+        let is_due = |&fault_id: &FaultId| {
             let from = self.faults.spans[fault_id as usize].from;
-            if lasts.is_some_and(|lasts| from + lasts == self.now) {
-                self.end_fault(fault_id);
-            }
+            self.scheduled_fault(fault_id).lasts.is_some_and(|lasts| from + lasts == self.now)
+        };
+        let due = (0..self.faults.injected.len() as FaultId).filter(is_due).collect();
+        for fault_id in self.in_healing_order(due) {
+            self.end_fault(fault_id);
         }
     }
 
