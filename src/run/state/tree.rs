@@ -1,7 +1,7 @@
 //! Compares the `{:?}` texts of states field by field, and lists the fields of one.
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
-use elara_base::words::debug::{Composite, PartLabel};
+use elara_base::words::debug::{Brackets, Composite, PartLabel};
 
 /// A value of at most this many bytes is not taken apart.
 pub(super) const SHORT: usize = 60;
@@ -16,21 +16,20 @@ pub(super) type Difference<'a> = (String, Vec<Option<&'a str>>);
 /// The smallest parts in which the states differ, in the order of their text.
 pub(super) fn differences<'a>(states: &[&'a str]) -> Vec<Difference<'a>> {
     let mut found = Vec::new();
-    compare("", states.iter().copied().map(Some).collect(), 0, &mut found);
+    if states.iter().any(|state| *state != states[0]) {
+        compare("", states.iter().copied().map(Some).collect(), 0, &mut found);
+    }
     found
 }
 
-/// Adds the differences below `path` to `found`. It descends while all values have the same type.
+/// Adds the differences between unequal values at `path` to `found`. It descends while all values
+/// have the same type.
 fn compare<'a>(
     path: &str,
     values: Vec<Option<&'a str>>,
     depth: usize,
     found: &mut Vec<Difference<'a>>,
 ) {
-    if values.iter().all(|value| *value == values[0]) {
-        return;
-    }
-
     let is_leaf = depth == DEPTH_MAX
         || (depth > 0 && values.iter().flatten().all(|value| value.len() <= SHORT));
     let parsed: Option<Vec<_>> = values.iter().map(|value| Composite::parse((*value)?)).collect();
@@ -42,6 +41,16 @@ fn compare<'a>(
         _ => return found.push((shown_path(path), values)),
     };
 
+    // A list may have a million items, so it gets no map, and equal items get no path.
+    if parsed[0].brackets == Brackets::Square {
+        let length = parsed.iter().map(|list| list.parts.len()).max().unwrap_or(0);
+        for index in 0..length {
+            let items = parsed.iter().map(|list| list.parts.get(index).map(|&(_, item)| item));
+            compare_part(path, PartLabel::Index(index), items, depth, found);
+        }
+        return;
+    }
+
     // Compare each field or item that any of the values has, once.
     let by_label: Vec<SortedMap<PartLabel<'_>, &str>> =
         parsed.iter().map(|one| one.parts.iter().copied().collect()).collect();
@@ -49,8 +58,23 @@ fn compare<'a>(
     for (label, _) in parsed.iter().flat_map(|one| &one.parts) {
         if seen.insert(label) {
             let values = by_label.iter().map(|parts| parts.get(label).copied());
-            compare(&format!("{path}{label}"), values.collect(), depth + 1, found);
+            compare_part(path, *label, values, depth, found);
         }
+    }
+}
+
+/// Compares one part of the values at `path`, unless it is equal in all of them.
+fn compare_part<'a>(
+    path: &str,
+    label: PartLabel<'_>,
+    values: impl Iterator<Item = Option<&'a str>> + Clone,
+    depth: usize,
+    found: &mut Vec<Difference<'a>>,
+) {
+    let mut others = values.clone();
+    let first = others.next().flatten();
+    if others.any(|other| other != first) {
+        compare(&format!("{path}{label}"), values.collect(), depth + 1, found);
     }
 }
 
