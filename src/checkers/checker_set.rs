@@ -26,7 +26,7 @@ pub trait BuiltInChecker {
     ///
     /// # Errors
     /// As [`observe`](Self::observe).
-    fn inspect(&mut self, _inspection: Inspection<'_>, _run: &RunState) -> Result<(), Violation> {
+    fn inspect(&mut self, _inspection: &Inspection<'_>, _run: &RunState) -> Result<(), Violation> {
         Ok(())
     }
 
@@ -380,7 +380,8 @@ impl Checkers {
     }
 
     /// Shows the nodes to the invariants. Returns the new violations.
-    pub fn inspect(&mut self, inspection: Inspection<'_>) -> Vec<(Property, Violation, Novelty)> {
+    #[inline]
+    pub fn inspect(&mut self, inspection: &Inspection<'_>) -> Vec<(Property, Violation, Novelty)> {
         let mut violations = Vec::new();
         for &index in &self.invariants {
             let checker = &mut self.active[index];

@@ -50,6 +50,10 @@ pub struct Violation {
     /// For an invariant or a panic: the state of the nodes, if the run has recorded it.
     #[doc(hidden)]
     pub dump: Option<Box<crate::invariant::StateDump>>,
+    /// For an invariant or a panic: the time at which a repetition of the run must format states
+    /// for that dump.
+    #[doc(hidden)]
+    pub dump_time: Option<Instant>,
 }
 
 /// A node that has failed after a fault of its disk. The verdict decides whether that excuses it.

@@ -578,6 +578,7 @@ fn simulation_options(
         heal_scope: scenario.heal_scope.unwrap_or_default(),
         recording,
         states_from,
+        dump_times: options.dump_times.clone(),
         snapshots_skipped: options.snapshots_skipped.clone(),
         state_format: system.state_format(),
         tap: options.tap.clone(),

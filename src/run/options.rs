@@ -38,6 +38,9 @@ pub struct RunOptions {
     /// Later times for which the report keeps no states.
     #[doc(hidden)]
     pub snapshots_skipped: Vec<Range<Instant>>,
+    /// In a repetition: the only times at which violations need the states of the nodes.
+    #[doc(hidden)]
+    pub dump_times: Option<Vec<Instant>>,
     /// Stops at the first violation of this checker, without running the others. Searches use it:
     /// they only need to know whether the violation still occurs. A checker that decides at the end
     /// of a run stops nothing early.
@@ -104,6 +107,7 @@ impl RunOptions {
         Self {
             keep_events: true,
             states_from: run.violations.iter().map(needed_from).min(),
+            dump_times: Some(dump_times(run)),
             ..self
         }
     }
@@ -124,9 +128,14 @@ impl RunOptions {
             keep_trace: true,
             states_from: Some(moments.first().map_or(Instant::ZERO, before)),
             snapshots_skipped: between.collect(),
+            dump_times: Some(dump_times(run)),
             ..self
         }
     }
+}
+
+fn dump_times(run: &RunReport) -> Vec<Instant> {
+    run.violations.iter().filter_map(|violation| violation.found.dump_time).collect()
 }
 
 /// The virtual time that a run has reached. The run writes it, and any thread may read it.

@@ -85,7 +85,10 @@ pub struct SimulationOptions {
     pub states_from: Option<Instant>,
     /// Later times in which no snapshots are taken.
     pub snapshots_skipped: Vec<Range<Instant>>,
-    /// The format of those states.
+    /// The [times](elara_checkers::Violation::dump_time) of the run's dumps, if an earlier run has
+    /// shown them.
+    pub dump_times: Option<Vec<Instant>>,
+    /// The format of the states.
     pub state_format: StateFormat,
     /// The reader of system calls and packets.
     pub tap: Option<Arc<dyn Tap>>,
@@ -122,6 +125,7 @@ impl Default for SimulationOptions {
             watched_lines: Vec::new(),
             recording: RecordingLevel::Digest,
             states_from: None,
+            dump_times: None,
             snapshots_skipped: Vec::new(),
             state_format: StateFormat::default(),
             tap: None,

@@ -1,7 +1,8 @@
 //! Records the state of nodes, for the explanation of a failure and for the report page.
 //!
 //! A state often has a log, so formatting it after each handler takes quadratic time. Only a run
-//! that somebody will look at does so, from a given time on and within a budget.
+//! that somebody will look at does so, from a given time on and within a budget. The repetition of
+//! a run also knows the times of its violations, and formats the states for their dumps only then.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -16,7 +17,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::excerpt::TraceText;
-use elara_checkers::invariant::{NodeMemory, StateDump, StateFormat};
+use elara_checkers::invariant::{ClusterMemories, Memories, StateDump, StateFormat};
 
 use crate::Simulation;
 use crate::options::{RecordingLevel, SimulationOptions};
@@ -37,6 +38,8 @@ pub(super) struct StateRecorder {
     from: Option<Instant>,
     /// Times without snapshots, which leave the budget to the moments that matter.
     skipped: Vec<Range<Instant>>,
+    /// The only times at which a violation needs states, if they are known.
+    dump_times: Option<Vec<Instant>>,
     format: StateFormat,
     formatted_bytes: Cell<usize>,
     kept_bytes: usize,
@@ -57,6 +60,7 @@ impl StateRecorder {
         Self {
             from: options.states_from,
             skipped: options.snapshots_skipped.clone(),
+            dump_times: options.dump_times.clone(),
             format: options.state_format.clone(),
             ..Self::default()
         }
@@ -67,7 +71,12 @@ impl StateRecorder {
         self.from.is_some_and(|from| from <= now)
     }
 
-    pub fn has_budget(&self) -> bool {
+    /// Whether to format states now, in case a violation needs them later.
+    pub fn prepares_dump(&self, now: Instant) -> bool {
+        self.dump_times.as_ref().is_none_or(|times| times.contains(&now)) && self.has_budget()
+    }
+
+    fn has_budget(&self) -> bool {
         self.formatted_bytes.get() < FORMATTED_BYTES_MAX
     }
 
@@ -95,7 +104,7 @@ impl StateRecorder {
     pub fn dump(
         &self,
         at: Instant,
-        nodes: &[NodeMemory<'_>],
+        nodes: &dyn Memories,
         handled_by: Option<NodeId>,
     ) -> Option<Box<StateDump>> {
         if !self.is_recording(at) {
@@ -103,7 +112,7 @@ impl StateRecorder {
         }
 
         let states =
-            nodes.iter().filter_map(|&(node, memory)| Some((node, self.text(node, memory)?)));
+            nodes.all().iter().filter_map(|&(node, memory)| Some((node, self.text(node, memory)?)));
         let mut dump =
             StateDump { at, states: states.collect(), handled_by, ..StateDump::default() };
         if let Some(handler) = handled_by.and_then(|node| self.last_handlers.get(&node)) {
@@ -156,7 +165,7 @@ impl Simulation {
         }
 
         self.states.running = Some(node);
-        let state_before = if self.states.has_budget() { self.state_of(node) } else { None };
+        let state_before = if self.states.prepares_dump(now) { self.state_of(node) } else { None };
         self.states.last_handlers.insert(node, LastHandler { state_before, notes: Vec::new() });
     }
 
@@ -183,8 +192,8 @@ impl Simulation {
     /// reach the trace.
     pub(super) fn dump_at_panic(&mut self, panic: &NodePanic) -> Option<Box<StateDump>> {
         self.keep_notes(panic.node);
-        let memory =
-            Vec::from_iter(self.host.memory(panic.node).map(|memory| (panic.node, memory)));
+        let memory_of = |node| if node == panic.node { self.host.memory(node) } else { None };
+        let memory = ClusterMemories::new(panic.node.0 + 1, memory_of);
         let mut dump = self.states.dump(self.now, &memory, self.states.running)?;
 
         dump.input = self.states.running.map(|node| self.machines[node.index()].timers.cause);

@@ -246,6 +246,7 @@ fn begin(turn: Turn) -> TurnGuard {
 }
 
 /// States that the current turn, an auxiliary one, goes on with this invariant.
+#[inline]
 pub fn enter_invariant(name: &'static str) {
     if IS_TRACKED.get() {
         let renamed = |turn| Turn { code: Code::Invariant(name), ..turn };

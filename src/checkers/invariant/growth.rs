@@ -34,6 +34,8 @@ pub(super) struct GrowthChecker {
     has_grown: bool,
     /// The latest states in which a node had not grown.
     dump: Option<Box<StateDump>>,
+    /// When a node had last not grown.
+    dump_time: Option<Instant>,
 }
 
 #[derive(Clone, Copy)]
@@ -44,7 +46,15 @@ struct Mark {
 
 impl GrowthChecker {
     pub fn new(name: &'static str, measure: Arc<Measure>) -> Self {
-        Self { name, measure, since: None, marks: SortedMap::new(), has_grown: false, dump: None }
+        Self {
+            name,
+            measure,
+            since: None,
+            marks: SortedMap::new(),
+            has_grown: false,
+            dump: None,
+            dump_time: None,
+        }
     }
 
     /// The nodes that have not grown yet, with the measures that they must exceed.
@@ -58,13 +68,17 @@ impl GrowthChecker {
         &self,
         node: NodeId,
         memory: &dyn Any,
-        inspection: Inspection<'_>,
+        inspection: &Inspection<'_>,
     ) -> Result<Option<u64>, Violation> {
         catch_unwind(AssertUnwindSafe(|| (self.measure)(memory))).map_err(|panic| {
             let said = panic_text(&*panic);
             let message = format!("`{}` panics for {node}: {said}", self.name);
             let violation = Violation::new(inspection.moment.at, message).quoting(said);
-            Violation { dump: (inspection.dump)(), ..violation }
+            Violation {
+                dump: (inspection.dump)(),
+                dump_time: Some(inspection.moment.at),
+                ..violation
+            }
         })
     }
 
@@ -89,7 +103,7 @@ impl GrowthChecker {
         );
         let violation = Violation::new(now, format!("`{}` {problem}", self.name));
         let violation = violation.quoting(problem).with_kind(ViolationKind::Liveness);
-        Err(Violation { dump: self.dump.take(), ..violation })
+        Err(Violation { dump: self.dump.take(), dump_time: self.dump_time, ..violation })
     }
 }
 
@@ -106,7 +120,7 @@ impl BuiltInChecker for GrowthChecker {
         }
     }
 
-    fn inspect(&mut self, inspection: Inspection<'_>, run: &RunState) -> Result<(), Violation> {
+    fn inspect(&mut self, inspection: &Inspection<'_>, run: &RunState) -> Result<(), Violation> {
         if self.since.is_none() {
             return Ok(());
         }
@@ -115,7 +129,7 @@ impl BuiltInChecker for GrowthChecker {
         // A node that is gone, or no longer has a measure, need not grow. If it returns, it may
         // begin anew, with a lower one.
         let mut marks = SortedMap::new();
-        for &(node, memory) in inspection.nodes {
+        for &(node, memory) in inspection.nodes.all() {
             if run.recovery.live_since(node).is_some()
                 && let Some(value) = self.measure_of(node, memory, inspection)?
             {
@@ -129,6 +143,7 @@ impl BuiltInChecker for GrowthChecker {
 
         if self.stuck().next().is_some() {
             self.dump = (inspection.dump)().or(self.dump.take());
+            self.dump_time = Some(inspection.moment.at);
         }
         Ok(())
     }

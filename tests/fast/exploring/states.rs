@@ -1,6 +1,7 @@
 //! A failure shows the inside of the nodes: their state, the last handler, and the backtrace.
 
 use std::process::Command;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{env, fmt};
 
@@ -165,4 +166,65 @@ fn passing_runs_format_no_state_and_a_broken_debug_changes_no_verdict() {
     assert_eq!(CALLS.load(Ordering::Relaxed), 0);
 
     assert_shows(&system(false), &["`opaque` is false", "its `Debug` panicked: no looking"]);
+}
+
+/// Counts its timers, and has half a megabyte of other state.
+struct Large {
+    ticks: u64,
+    formattings: Arc<AtomicU64>,
+}
+
+impl fmt::Debug for Large {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.formattings.fetch_add(1, Ordering::Relaxed);
+        write!(f, "Large {{ ticks: {}, data: {} }}", self.ticks, "7".repeat(1 << 19))
+    }
+}
+
+impl Node for Large {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer((), Duration::from_millis(2));
+    }
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        self.ticks += 1;
+        self.on_start(ctx);
+    }
+}
+
+/// Repeats a failing run of over a thousand handlers, as for its explanation. Returns the lines
+/// about its states, and how often a state was formatted.
+fn explain_large(with_invariant: fn(Cluster<Large>) -> Cluster<Large>) -> (String, u64) {
+    let count = Arc::new(AtomicU64::new(0));
+    let formattings = Arc::clone(&count);
+    let node = move |_: &NodeConfig| Large { ticks: 0, formattings: Arc::clone(&formattings) };
+    let system = with_invariant(with_state("own", node));
+
+    let run = |options: &RunOptions| run_on(&system, &scenario(&system), options).expect("it runs");
+    let repeated = run(&RunOptions::default().explaining(&run(&RunOptions::default())));
+    (repeated.state_lines(None).join("\n"), count.load(Ordering::Relaxed))
+}
+
+/// The budget for snapshots has room for 32 such states.
+const LARGE_FORMATTINGS_MAX: u64 = 50;
+
+#[test]
+fn a_large_state_is_formatted_only_around_its_violation() {
+    let (lines, formattings) = explain_large(|cluster| {
+        cluster.always("few", |nodes| nodes.changed().all(|node| node.ticks < 400))
+    });
+    assert!(lines.contains("ticks: 399 -> 400"), "{lines}");
+    assert!(formattings <= LARGE_FORMATTINGS_MAX, "{formattings}");
+}
+
+#[test]
+fn an_eventual_invariant_formats_only_the_last_states_in_which_it_is_false() {
+    let (lines, formattings) = explain_large(|cluster| cluster.eventually("never", |_| false));
+    let ticks = lines.split_once("ticks: ").map(|(_, rest)| rest.split(['\n', ' ']).next());
+    let ticks: u64 = ticks.flatten().and_then(|ticks| ticks.parse().ok()).expect(&lines);
+    assert!(ticks >= 999, "the state is from the end of the recovery phase: {lines}");
+    assert!(formattings <= LARGE_FORMATTINGS_MAX, "{formattings}");
 }

@@ -6,6 +6,7 @@ mod faults;
 mod health;
 mod hostile_nodes;
 mod hosting;
+mod invariant_cost;
 mod limits;
 mod maintenance;
 mod roles;
