@@ -14,6 +14,7 @@ mod facts;
 pub mod log_lines;
 pub mod losses;
 pub mod operations;
+pub mod payloads;
 pub mod pictures;
 
 use std::fmt;

@@ -23,9 +23,12 @@ mod comparison;
 pub mod faults;
 mod listing;
 mod render;
+mod repeats;
+mod requests;
 mod selection;
 pub mod servers;
 mod step;
+mod traffic;
 
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::time::Instant;
@@ -109,6 +112,8 @@ impl Explanation {
         // Describes events, and replaces references in messages with the names of this run.
         let words = &run.words();
 
+        let exchanges = &traffic::exchanges(words.index().notes());
+
         let mut selection = Selection::until(run, words, at);
         let history = TracedHistory {
             words,
@@ -125,7 +130,9 @@ impl Explanation {
         if faults == FaultList::Reduced && scenario.workload.script.is_some() {
             selection.pick_all_operations_if_few(violation);
         }
+        selection.pick_requests(violation, proof.operations.first().copied(), exchanges);
         selection.pick_calls(violation);
+        selection.pick_repeated_line(violation);
 
         let transactions = if proof.dependencies.is_some() { &proof.operations[..] } else { &[] };
         // Without a headline from the proof, this checker has compared versions. The answers may
@@ -134,6 +141,7 @@ impl Explanation {
         let renderer = Renderer {
             transactions,
             files: &selection.files,
+            exchanges,
             versioned: if is_by_versions { &found.requests } else { &[] },
             ..Renderer::new(run, words, at)
         };

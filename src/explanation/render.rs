@@ -22,18 +22,23 @@ use elara_base::trace::calls::TracedCall;
 use elara_base::trace::index::TracedOperation;
 use elara_base::trace::{Event, Fact, Interest, Stop};
 use elara_base::words::losses::{lost_amount, lost_parts, lost_parts_if, shown_path};
-use elara_base::words::{Sentence, Words, format_duration, join_list, log_lines, operations};
+use elara_base::words::{
+    Sentence, Words, format_duration, join_list, log_lines, operations, with_thousands_separators,
+};
 use elara_run::report::RunReport;
 use elara_run::state::{changes, readable};
 use elara_simulation::world::fault::HELLO;
 use elara_workloads::proof::transaction_number;
 
-use crate::{faults, servers};
+use crate::traffic::{Exchange, peer_of};
+use crate::{faults, repeats, servers};
 
 /// The number of characters that are quoted of a line of a log.
 const LINE_MAX: usize = 200;
 /// The number of characters that are shown of a message.
 const MESSAGE_MAX: usize = 320;
+/// Fewer printable bytes at the start of a packet are likely to be binary data.
+const PREVIEW_MIN: usize = 4;
 /// The number of losses that are named of one disk.
 const LOSSES_MAX: usize = 2;
 
@@ -49,12 +54,14 @@ pub(crate) struct Renderer<'a> {
     pub files: &'a [String],
     /// The requests whose answers are shown with the version of the state that they have seen.
     pub versioned: &'a [RequestId],
+    /// The requests on the connections of async services, in the order of their writes.
+    pub exchanges: &'a [Exchange<'a>],
 }
 
 impl<'a> Renderer<'a> {
-    /// A renderer without names of transactions, preferred files and versions.
+    /// A renderer without names of transactions, preferred files, versions and requests.
     pub const fn new(run: &'a RunReport, words: &'a Words<'a>, end: Instant) -> Self {
-        Self { run, words, end, transactions: &[], files: &[], versioned: &[] }
+        Self { run, words, end, transactions: &[], files: &[], versioned: &[], exchanges: &[] }
     }
 
     /// The numbers of the events that an event's step covers. The step of a lost message includes
@@ -65,6 +72,9 @@ impl<'a> Renderer<'a> {
         }
         if let Some(call) = self.call_noted_by(event) {
             return Self::events_of_call(call, event);
+        }
+        if peer_of(event).is_some() {
+            return self.events_of_socket(event);
         }
 
         let end = self.operation_invoked_by(event).and_then(|operation| self.shown_end(operation));
@@ -78,6 +88,9 @@ impl<'a> Renderer<'a> {
         }
         if let Some(call) = self.call_noted_by(event) {
             return self.describe_call(call, event);
+        }
+        if let Some(sentence) = peer_of(event).and_then(|_| self.describe_socket(event)) {
+            return sentence;
         }
 
         let words = self.words;
@@ -163,7 +176,8 @@ impl<'a> Renderer<'a> {
     fn describe_note(&self, note: &Note, event: &Event, clause: String) -> String {
         match note.kind {
             NoteKind::Log => {
-                format!("logs: {}", printable_line(&log_lines::message(&note.text), LINE_MAX))
+                let line = printable_line(&log_lines::message(&note.text), LINE_MAX);
+                format!("logs: {line}{}", self.repeats_phrase(event).unwrap_or_default())
             }
             NoteKind::Knows(source) if event.node == Some(source) => {
                 format!("announces that {clause}")
@@ -173,6 +187,17 @@ impl<'a> Renderer<'a> {
             }
             _ => clause,
         }
+    }
+
+    /// The phrase " (one of 58 such lines, from 3 s to 20 s)" for a line that an async service has
+    /// repeated.
+    fn repeats_phrase(&self, line: &Event) -> Option<String> {
+        let groups = repeats::repeated_lines(self.run, self.words, line.node?, self.end);
+        let lines = groups.iter().find(|lines| lines.iter().any(|it| it.number == line.number))?;
+        let [from, to] =
+            [lines.first()?, lines.last()?].map(|it| format_duration(it.at.since(Instant::ZERO)));
+        let count = with_thousands_separators(lines.len() as u64);
+        Some(format!(" (one of {count} such lines, from {from} to {to})"))
     }
 
     /// Describes an event briefly, for the list of its step's effects.
@@ -255,6 +280,10 @@ impl<'a> Renderer<'a> {
         }
 
         let overview = &self.run.overview;
+        if overview.host().has_tasks {
+            return self.packet_text(index.event(number)?);
+        }
+
         // The messages of elara's own systems are long, and have names that say enough.
         let is_named = overview.is_of_built_in_system() && overview.played.steps.is_none();
         if is_named || !overview.host().can_be_stepped() {
@@ -263,6 +292,18 @@ impl<'a> Renderer<'a> {
 
         let text = self.run.recording.texts.get(&number).filter(|text| !text.is_empty())?;
         Some(printable_line(&readable(text, self.words), MESSAGE_MAX))
+    }
+
+    /// The name of a service's packet with its first bytes, if these are text.
+    fn packet_text(&self, sent: &Event) -> Option<String> {
+        let Fact::Sent { kind, .. } = sent.fact else { return None };
+        // The `Debug` text of a packet has them in quotes.
+        let text = self.run.recording.texts.get(&sent.number)?;
+        let (start, _) = text.split_once('"')?.1.rsplit_once("...\"")?;
+
+        let name = self.words.message(sent, kind);
+        (servers::has_data(kind) && start.len() >= PREVIEW_MIN)
+            .then(|| format!("{name} \"{}...\"", printable_line(start, MESSAGE_MAX)))
     }
 
     /// A timer or deferred work as the node's code names it: `n1's timer Session(n2)`.

@@ -9,6 +9,7 @@
 //!                       -> the broken rules that touch all that
 //!                       -> notes and log lines                   (notes)
 //!                       -> faults, and what they have hit        (faults)
+//!                       -> requests on TCP connections           (requests)
 //!                       -> calls to stores, and their objects    (calls)
 //! ```
 //!
@@ -21,6 +22,8 @@ mod faults;
 mod notes;
 mod operations;
 mod replicas;
+mod requests;
+mod senders;
 
 use std::ops::RangeInclusive;
 
@@ -40,6 +43,7 @@ use crate::Relevance::{self, Context, Essential, Linked};
 pub(crate) use crate::selection::faults::FaultList;
 use crate::selection::operations::WithNote;
 pub(crate) use crate::selection::replicas::is_election;
+use crate::traffic::Exchange;
 
 /// The number of pieces of a checker's evidence that are shown.
 const EVIDENCE_MAX: usize = 6;
@@ -70,6 +74,8 @@ pub(crate) struct Selection<'a> {
     nodes: SortedSet<NodeId>,
     /// Events that the proof depends on. They are too ordinary for a step, unless they are wrong.
     touched: SortedSet<u64>,
+    /// The picked HTTP requests. Those of the proof come first.
+    requests: Vec<&'a Exchange<'a>>,
 }
 
 /// The event that a checker blames, or else the one that completes its evidence.
@@ -99,6 +105,7 @@ impl<'a> Selection<'a> {
             keys: Vec::new(),
             nodes: SortedSet::new(),
             touched: SortedSet::new(),
+            requests: Vec::new(),
         }
     }
 
@@ -168,6 +175,17 @@ impl<'a> Selection<'a> {
 
     fn picked(&self) -> impl Iterator<Item = &'a Event> {
         self.events.values().map(|(event, _)| *event)
+    }
+
+    /// The picked operations with their relevance. Those of the proof come first.
+    fn picked_operations(&self) -> Vec<(&'a TracedOperation<'a>, Relevance)> {
+        let with_relevance = |operation: &'a TracedOperation<'a>| {
+            Some((operation, self.events.get(&operation.begin.number)?.1))
+        };
+        let mut picked: Vec<_> =
+            self.index.operations().iter().filter_map(with_relevance).collect();
+        picked.sort_by_key(|(_, relevance)| *relevance);
+        picked
     }
 
     fn is_at_picked_node(&self, event: &Event) -> bool {

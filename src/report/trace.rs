@@ -246,6 +246,7 @@ fn intervention_fields(result: InterventionResult) -> Vec<(&'static str, Value)>
         InterventionResult::Cancelled { request, .. } => {
             ("cancelled", ("request", json!(request.to_string())))
         }
+        InterventionResult::PutFailed(error) => ("put-failed", ("why", json!(error.name()))),
         InterventionResult::NoProcess => return vec![("result", json!("no-process"))],
         InterventionResult::Executed(end) => return command_fields(end),
     };

@@ -566,6 +566,7 @@ fn singular_and_plural(kind: &str) -> [String; 2] {
         (FaultKind::DelayMessage, ["delayed message", "delayed messages"]),
         (FaultKind::DropMessage, ["dropped message", "dropped messages"]),
         (FaultKind::Partition, ["partition", "partitions"]),
+        (FaultKind::PutError, ["put error", "put errors"]),
         (FaultKind::Pause, ["pause", "pauses"]),
         (FaultKind::PowerFailure, ["power failure", "power failures"]),
     ];

@@ -171,7 +171,7 @@ impl Simulation {
     /// violation.
     fn keep_notes(&mut self, node: NodeId) {
         let notes = self.effects.list.iter().filter_map(|(_, effect)| match effect {
-            Effect::Note(_, note) if !matches!(note.kind, NoteKind::State | NoteKind::Call(..)) => {
+            Effect::Note(_, note) if note.kind != NoteKind::State && !note.kind.is_traffic() => {
                 Some(note.text.clone())
             }
             _ => None,

@@ -50,7 +50,7 @@ pub(crate) struct StoreType {
 pub struct Remote<T> {
     store: NodeId,
     name: &'static str,
-    timeout: Duration,
+    pub(crate) timeout: Duration,
     value_type: PhantomData<fn() -> T>,
 }
 

@@ -234,12 +234,13 @@ impl Mutants {
 }
 
 /// The faults that nodes in Rust cannot have.
-pub const FAULTS_OF_SERVERS: [&str; 7] = [
+pub const FAULTS_OF_SERVERS: [&str; 8] = [
     "administer",
     "cancel",
     "execute",
     "kill-process",
     "pause-process",
     "pause-thread",
+    "put-error",
     "reset-connections",
 ];

@@ -143,7 +143,7 @@ fn only_ablations_build_parts_that_are_not_the_default() {
 /// The folders that explain and show runs, and the files there that read the texts of users or of
 /// other tools.
 const EXPLAINING: &[&str] = &["explanation", "report", "explore/failure_text", "explore/causes"];
-const PARSING: &[&str] = &["report/markdown", "report/page.rs"];
+const PARSING: &[&str] = &["explanation/traffic", "report/markdown", "report/page.rs"];
 
 /// Words of events that only `base/words` may have.
 const EVENT_WORDS: &[&str] = &[

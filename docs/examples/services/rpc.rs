@@ -2,6 +2,7 @@
 //!
 //! The messages and the service are as `tonic-build` generates them from a `.proto` file.
 
+mod counterexample;
 mod repeated;
 mod store;
 
@@ -133,8 +134,14 @@ fn its_runs_can_be_repeated() {
 }
 
 #[test]
-#[should_panic(expected = "that it had not synced")]
 fn a_write_is_lost_without_a_sync() {
     let fault = r#"faults=[{ "at": "0.5s", "power-failure": "n1", "restart": "0.1s" }]"#;
-    cluster(false).set("nemesis=[]").set(fault).set("duration=1s").expect_ok(1..=4);
+    let steps = [
+        "sends `POST /store.Store/Write`",
+        "n1 responds `200` (grpc-status: 0)",
+        "that it had not synced",
+        "sends `POST /store.Store/Read`",
+    ];
+    let cluster = cluster(false).set("nemesis=[]").set(fault).set("duration=1s");
+    counterexample::expect_steps(&cluster, &steps);
 }

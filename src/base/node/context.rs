@@ -394,6 +394,15 @@ impl<'a> Machine<'a> {
         self.effects.push(Effect::DeclareCoveragePoint(name));
     }
 
+    /// Adds the note of a socket to the trace, if one is kept. The limit on the notes of a handler
+    /// does not apply, because a gap would falsify the stream. The caller has a limit of its own.
+    #[doc(hidden)]
+    pub fn note_socket(&mut self, note: Note) {
+        if self.effects.tracing {
+            self.effects.push(Effect::Note(self.group, Box::new(note)));
+        }
+    }
+
     /// Reports evidence of a bug in a real program, such as a crash or a failed assertion.
     #[doc(hidden)]
     pub fn report(&mut self, incident: Incident) {

@@ -23,6 +23,34 @@ pub enum Intervention {
     /// that waits has two: when the handler suspends, and when it is about to resume. If the
     /// handler ends before, the count goes on in the next one.
     Cancel(u64),
+    /// The next put to an object store to which this error can happen gets it.
+    FailPut(PutError),
+}
+
+/// An error of S3 that the client of `object_store` hides from its caller, or reports as another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum PutError {
+    /// A put succeeds, but the response is a 500. The client sends the put again, so a conditional
+    /// one is refused because of its own write.
+    ServerError,
+    /// An unconditional put hangs. After its timeout, the client sends it again. The first request
+    /// takes effect later, and may overwrite a newer value.
+    Timeout,
+    /// A put if absent gets a 409, and has no effect. The client returns `AlreadyExists`, although
+    /// the object may be absent.
+    Conflict,
+}
+
+impl PutError {
+    /// Its name in scenarios and traces.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::ServerError => "server-error",
+            Self::Timeout => "timeout",
+            Self::Conflict => "conflict",
+        }
+    }
 }
 
 impl Intervention {
@@ -36,6 +64,7 @@ impl Intervention {
             Self::ResetConnections => FaultKind::ResetConnections,
             Self::Execute(_) => FaultKind::Execute,
             Self::Cancel(_) => FaultKind::Cancel,
+            Self::FailPut(_) => FaultKind::PutError,
         }
     }
 
@@ -93,6 +122,8 @@ pub enum InterventionResult {
         /// The chance of that handler, as [`Intervention::Cancel`] counts them.
         nth: u64,
     },
+    /// A put has got this error.
+    PutFailed(PutError),
 }
 
 impl InterventionResult {

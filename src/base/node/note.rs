@@ -30,6 +30,9 @@ pub struct Note {
     pub client: Option<ClientId>,
     /// The state that the note shows in an animation, if any.
     pub state: Option<ShownState>,
+    /// The bytes that were written, in a note of a [socket](NoteKind::Socket).
+    #[doc(hidden)]
+    pub bytes: Vec<u8>,
 }
 
 /// The kind of a note.
@@ -59,6 +62,41 @@ pub enum NoteKind {
     /// A stage of a call to a store. The text is the call's label, or for
     /// [`Executed`](CallStage::Executed) its result, and has no references.
     Call(CallId, CallStage),
+    /// An async service has used a TCP socket. The text is empty.
+    Socket(SocketId, SocketUse),
+}
+
+impl NoteKind {
+    /// Whether elara has written the note, to record a call to a store or the use of a socket.
+    #[must_use]
+    pub const fn is_traffic(self) -> bool {
+        matches!(self, Self::Call(..) | Self::Socket(..))
+    }
+}
+
+/// Identifies one end of a TCP connection, also across restarts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct SocketId {
+    /// A number that only the two ends of this connection have.
+    pub connection: u64,
+    /// 0 for one end, and 1 for the other.
+    pub end: u8,
+    /// The host of the other end.
+    pub peer: NodeId,
+}
+
+/// An action of a program on a TCP socket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum SocketUse {
+    /// It has written the bytes of the note.
+    Wrote,
+    /// It has read this number of bytes. A read of 0 has found that the peer has left: the stream
+    /// has ended, or was reset.
+    Read(usize),
+    /// It has closed the socket.
+    Closed,
+    /// The process has had too much traffic, so this is the last note of any of its sockets.
+    Overflow,
 }
 
 /// Identifies a call to a store, also across restarts of its caller.

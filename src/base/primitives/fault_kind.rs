@@ -42,6 +42,8 @@ pub enum FaultKind {
     ResetConnections,
     /// The handler of a client's operation is dropped at an `await`.
     Cancel,
+    /// A put to an object store gets an error, after which the client may send it again.
+    PutError,
     /// A command runs on a server's machine.
     Execute,
     /// Handlers take more processor time.
@@ -87,6 +89,7 @@ impl FaultKind {
             Self::PauseThread => "pause-thread",
             Self::ResetConnections => "reset-connections",
             Self::Cancel => "cancel",
+            Self::PutError => "put-error",
             Self::Execute => "execute",
             Self::SlowCpu => "slow-cpu",
             Self::FaultPoint => "fault-point",

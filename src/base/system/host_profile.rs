@@ -185,8 +185,8 @@ impl HostProfile {
             FaultKind::Administer => self.has_client_programs,
             // The code of a node asks the simulator for them, which another process cannot do.
             FaultKind::FaultPoint => !self.has_processes,
-            // elara must own the future of the handler.
-            FaultKind::Cancel => self.has_tasks && !self.has_processes,
+            // elara must own the future of the handler, or the client of the store.
+            FaultKind::Cancel | FaultKind::PutError => self.has_tasks && !self.has_processes,
             FaultKind::Action => self.can_be_stepped(),
             FaultKind::Partition
             | FaultKind::Link

@@ -41,7 +41,8 @@ pub enum Fault {
     DiskRollback,
     /// An administrator changes the members, with the client operation `reconfigure`.
     Reconfigure,
-    /// A single call to a store is slow, or loses its request or its reply.
+    /// A single call to a store is slow, or loses its request or its reply. A put to an object
+    /// store may also be sent twice, as the client of S3 does after an error.
     Call,
     /// The handler of a client's operation is dropped at an `await`, as hyper and tonic drop it
     /// when their client has gone. Only async services that are not traced can get this.
@@ -91,7 +92,7 @@ pub fn swarm_kinds(fault: Fault, host: HostProfile) -> Vec<SwarmKind> {
         Fault::DiskLoss => vec![Kind::Wipe],
         Fault::DiskRollback => vec![Kind::Restore],
         Fault::Reconfigure => vec![Kind::Reconfigure],
-        Fault::Call => vec![Kind::LostCall, Kind::SlowCall],
+        Fault::Call => vec![Kind::LostCall, Kind::SlowCall, Kind::PutError],
         Fault::Cancellation => vec![Kind::Cancel],
     }
 }

@@ -22,6 +22,7 @@ pub enum SwarmKind {
     SlowCall,
     ResetConnections,
     Cancel,
+    PutError,
     Crash,
     PowerFailureOfOne,
     PowerFailureOfMajority,

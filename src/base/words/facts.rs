@@ -5,12 +5,14 @@ use crate::history::{HistoryEvent, Phase};
 use crate::node::Reply;
 use crate::node::disk::{DiskAction, DiskError};
 use crate::node::incident::{Incident, IncidentKind};
-use crate::node::note::{CallStage, Note, NoteKind};
+use crate::node::intervention::PutError;
+use crate::node::note::{CallStage, Note, NoteKind, SocketUse};
 use crate::trace::{
     CommandEnd, DamageKind, DamagedFile, Endpoint, Event, Fact, InterventionResult, LinkSet,
     LossReason, Milestone, Stop,
 };
 use crate::words::debug::rust_name;
+use crate::words::payloads::preview;
 use crate::words::{
     Sentence, Words, count_of, format_duration, join_list, losses, operations,
     with_thousands_separators,
@@ -186,11 +188,23 @@ impl Words<'_> {
             InterventionResult::Cancelled { request, .. } => {
                 format!("drops the handler of {} at an `await`", self.request(request))
             }
+            InterventionResult::PutFailed(error) => match error {
+                PutError::ServerError => {
+                    "gets a 500 for a put that has succeeded; the S3 client resends such a put"
+                }
+                PutError::Timeout => {
+                    "has a put that hangs in the store; the S3 client resends it after the timeout"
+                }
+                PutError::Conflict => {
+                    "has a put that meets a 409; the S3 client reports that as `AlreadyExists`"
+                }
+            }
+            .into(),
         }
     }
 
     /// A note, as a clause to follow the name of its node.
-    fn note_clause(&self, Note { text, contradicted_by, kind, .. }: &Note) -> String {
+    fn note_clause(&self, Note { text, contradicted_by, kind, bytes, .. }: &Note) -> String {
         match kind {
             NoteKind::Log => format!("writes: {text}"),
             NoteKind::Call(_, CallStage::Sent { .. }) => format!("calls `{text}`"),
@@ -199,6 +213,18 @@ impl Words<'_> {
             }
             NoteKind::Call(_, CallStage::TimedOut) => format!("gets a timeout for `{text}`"),
             NoteKind::Call(_, CallStage::Dropped) => format!("stops waiting for `{text}`"),
+            NoteKind::Socket(socket, usage) => {
+                let peer = self.node(socket.peer);
+                match usage {
+                    SocketUse::Wrote => format!("writes {} to {peer}", preview(bytes)),
+                    SocketUse::Read(0) => format!("reads the end of a stream from {peer}"),
+                    SocketUse::Read(count) => {
+                        format!("reads {} from {peer}", count_of(*count as u64, "byte"))
+                    }
+                    SocketUse::Closed => format!("closes a connection to {peer}"),
+                    SocketUse::Overflow => "has more traffic than a trace keeps".into(),
+                }
+            }
             _ if contradicted_by.is_empty() => self.resolve(text),
             _ => format!("{}, though {}", self.resolve(text), self.resolve(contradicted_by)),
         }

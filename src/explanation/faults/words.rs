@@ -154,6 +154,9 @@ fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -
         MachineFault::Kernel(Intervention::Cancel(_)) => {
             format!("a cancellation is aimed at the next handlers of {names}")
         }
+        MachineFault::Kernel(Intervention::FailPut(_)) => {
+            format!("an error is aimed at the next put of {names}")
+        }
         MachineFault::Kernel(Intervention::Execute(command)) => {
             format!("`{}` runs on {each}", quoted(command))
         }

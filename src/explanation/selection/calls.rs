@@ -17,6 +17,7 @@ use elara_run::report::ViolationReport;
 
 use crate::Relevance::{Context, Essential, Linked};
 use crate::selection::Selection;
+use crate::traffic::{Exchange, peer_of};
 
 /// A run with no more calls than this shows them all, and likewise for its changes.
 const FEW_CALLS: usize = 10;
@@ -42,7 +43,19 @@ impl<'a> Selection<'a> {
         all.sort_by_key(|call| call.main_event(self.last).number);
 
         let mut decisive = self.replace_messages_by_calls();
-        if violation.severity() > Severity::WrongAnswer {
+        // With requests, the calls of their handlers are known, and most others are routine.
+        let has_requests = !self.requests.is_empty();
+        for request in &self.requests {
+            decisive.extend(calls_for_request(request, &all));
+        }
+        if violation.severity() <= Severity::WrongAnswer {
+            let lease = self.lease_behind_answer(&all).unwrap_or_default();
+            self.pick(self.main_events(&lease), Linked);
+        }
+
+        // The failed requests of a stuck service say more than its last calls.
+        let is_told = violation.severity() == Severity::NoAnswer && has_requests;
+        if violation.severity() > Severity::WrongAnswer && !is_told {
             let last_calls = self.last_calls_of_failed_nodes(violation, &all);
 
             // The last reply has probably woken the handler that has failed.
@@ -57,21 +70,15 @@ impl<'a> Selection<'a> {
         }
 
         let changes: Calls<'a> = all.iter().copied().filter(|call| !call.is_read).collect();
-        if changes.len() <= FEW_CALLS {
+        if changes.len() <= FEW_CALLS && !has_requests {
             self.pick(self.main_events(&changes), Linked);
         }
 
-        let index = self.index;
-        let mut operations: Vec<_> = index
-            .operations()
-            .iter()
-            .filter(|operation| self.events.contains_key(&operation.begin.number))
-            .collect();
-        // Those of the proof come first.
-        operations.sort_by_key(|operation| self.events[&operation.begin.number].1);
-        for operation in operations {
-            decisive.extend(self.calls_during(operation, &all));
-            if self.events[&operation.begin.number].1 == Essential {
+        for (operation, relevance) in self.picked_operations() {
+            if !has_requests {
+                decisive.extend(self.calls_during(operation, &all));
+            }
+            if relevance == Essential {
                 decisive.extend(calls_of_handler(operation, &all));
             }
         }
@@ -80,14 +87,57 @@ impl<'a> Selection<'a> {
         let (reads, changes): (Calls<'a>, Calls<'a>) =
             decisive.iter().partition(|call| call.is_read);
         for (calls, relevance) in [(changes, Linked), (reads, Context)] {
-            let histories = calls.iter().flat_map(|call| history_around(call, &all));
-            let retries = calls.iter().flat_map(|call| changes_after_giving_up(call, &all));
+            let histories = calls.iter().flat_map(|call| history_around(call, &all, has_requests));
+            let retries = calls.iter().flat_map(|call| {
+                let later = changes_after_giving_up(call, &all).into_iter();
+                later.filter(|later| !has_requests || later.object == call.object)
+            });
             for call in calls.iter().copied().chain(histories).chain(retries) {
                 if self.picked_calls().count() < CALLS_MAX {
                     self.pick([call.main_event(self.last)], relevance);
                 }
             }
         }
+    }
+
+    /// If the last picked request was answered without any call, its server has trusted its memory.
+    /// It may do so because of a lease, which is likely to be the object that a background task has
+    /// changed last. Returns that change, and the next one by another node. Without such a
+    /// takeover, it returns the two changes by which the server has got the lease.
+    fn lease_behind_answer(&self, all: &Calls<'a>) -> Option<Calls<'a>> {
+        let last = self.requests.iter().max_by_key(|it| it.request.written.number)?;
+        let response = last.response.as_ref()?.written;
+        if !calls_for_request(last, all).is_empty() {
+            return None;
+        }
+
+        let mut changes = all.clone();
+        changes.retain(|call| !call.is_read && call.execution.is_some());
+
+        // A reply that leads to a response belongs to a handler, and not to a background task.
+        let socket_turns: SortedSet<u64> = (self.index.notes().iter())
+            .filter(|note| note.node == Some(last.server) && peer_of(note).is_some())
+            .map(|note| note.cause)
+            .collect();
+        let renewal = changes.iter().copied().rfind(|call| {
+            let reply = call.execution.and_then(|execution| execution.reply.arrival());
+            call.caller == last.server
+                && call.given_up.is_none()
+                && reply.is_some_and(|reply| {
+                    reply.number < response.number && !socket_turns.contains(&reply.number)
+                })
+        })?;
+
+        changes.retain(|call| call.object == renewal.object);
+        let own = changes.iter().position(|call| std::ptr::eq(*call, renewal))?;
+        let is_foreign = |call: &&TracedCall<'_>| call.caller != renewal.caller;
+        let handover = if let Some(takeover) = changes[own..].iter().copied().find(is_foreign) {
+            vec![takeover]
+        } else {
+            let last = changes.iter().rposition(is_foreign);
+            last.map(|last| changes[last..=last + 1].to_vec()).unwrap_or_default()
+        };
+        Some([handover, vec![renewal]].concat())
     }
 
     fn main_events(&self, calls: &[&TracedCall<'a>]) -> Vec<&'a Event> {
@@ -180,6 +230,29 @@ impl<'a> Selection<'a> {
     }
 }
 
+/// The calls that a server seems to make for an HTTP request: in the turn in which it reads the
+/// request, or in which the reply to such a call arrives. Also the call that its response or its
+/// drop has waited for.
+fn calls_for_request<'a>(exchange: &Exchange<'_>, all: &Calls<'a>) -> Calls<'a> {
+    let Some(read) = exchange.request.read else { return Vec::new() };
+    let end = exchange.end_at_server();
+
+    let mut turns = vec![read.cause];
+    let mut calls = Vec::new();
+    for &call in all.iter().filter(|call| call.caller == exchange.server) {
+        let reply = call.execution.and_then(|execution| execution.reply.arrival());
+        let last_turn = call.given_up.map(|(note, _)| note.cause).or(reply.map(|it| it.number));
+        let is_begun_for_it =
+            turns.contains(&call.begin.cause) && end.is_none_or(|end| call.begin.at <= end.at);
+        if is_begun_for_it || end.is_some_and(|end| last_turn == Some(end.cause)) {
+            calls.push(call);
+            turns.extend(last_turn.filter(|turn| end.is_none_or(|end| *turn < end.cause)));
+        }
+    }
+    calls.truncate(HANDLER_CALLS);
+    calls
+}
+
 /// The first and the last call with each label that an operation's handler has made. A handler that
 /// reads something twice may get two versions, or act on an old one.
 fn calls_of_handler<'a>(operation: &TracedOperation<'_>, all: &Calls<'a>) -> Calls<'a> {
@@ -195,8 +268,8 @@ fn calls_of_handler<'a>(operation: &TracedOperation<'_>, all: &Calls<'a>) -> Cal
 }
 
 /// The nearest other changes of the object of `call`, or of the objects that it lists. `all` is in
-/// the order of the calls' effects.
-fn history_around<'a>(call: &TracedCall<'a>, all: &Calls<'a>) -> Calls<'a> {
+/// the order of the calls' effects. If it `is_brief`, a change gets only one on each side.
+fn history_around<'a>(call: &TracedCall<'a>, all: &Calls<'a>, is_brief: bool) -> Calls<'a> {
     let Some(position) = all.iter().position(|other| other.begin.number == call.begin.number)
     else {
         return Vec::new();
@@ -211,6 +284,7 @@ fn history_around<'a>(call: &TracedCall<'a>, all: &Calls<'a>) -> Calls<'a> {
         // Only the last change decides what a get returns.
         (true, false) => (1, 0),
         (true, true) => (CHANGES_BEFORE, 0),
+        (false, _) if is_brief => (1, 1),
         (false, _) => (CHANGES_BEFORE, CHANGES_AFTER),
     };
     before.take(count_before).chain(after.take(count_after)).copied().collect()

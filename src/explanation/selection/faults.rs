@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use elara_base::history::Value;
 use elara_base::node::disk::DiskAction;
+use elara_base::node::intervention::PutError;
+use elara_base::trace::calls::TracedCall;
 use elara_base::trace::index::TracedOperation;
 use elara_base::trace::{Event, Fact, FaultKind, Interest, InterventionResult, Stop};
 use elara_base::words::losses::shown_path;
@@ -136,8 +138,8 @@ impl<'a> Selection<'a> {
         if !span.fault.is_aimed() {
             return false;
         }
-        if span.fault.kind() == FaultKind::Cancel {
-            self.pick_cancellations(began);
+        if matches!(span.fault.kind(), FaultKind::Cancel | FaultKind::PutError) {
+            self.pick_results(began);
             return true;
         }
 
@@ -152,17 +154,53 @@ impl<'a> Selection<'a> {
         call.is_some()
     }
 
-    /// Picks the handlers that a fault has dropped since it `began`: one on each of its nodes.
-    fn pick_cancellations(&mut self, began: &Event) {
+    /// Picks the handlers that a fault has dropped since it `began`, or the puts that it has
+    /// failed: one on each of its nodes.
+    fn pick_results(&mut self, began: &Event) {
         let index = self.index;
         for event in index.before(self.last.saturating_add(1)) {
-            if event.cause == began.number
-                && let Fact::Intervened(InterventionResult::Cancelled { request, .. }) = event.fact
-            {
-                self.pick([event], Essential);
-                self.pick(index.operation(request).map(|operation| operation.begin), Essential);
+            let Fact::Intervened(result) = event.fact else { continue };
+            if event.cause != began.number {
+                continue;
+            }
+
+            self.pick([event], Essential);
+            match result {
+                InterventionResult::Cancelled { request, .. } => {
+                    self.pick(index.operation(request).map(|operation| operation.begin), Essential);
+                }
+                InterventionResult::PutFailed(error) => self.pick_attempts(event, error),
+                _ => {}
             }
         }
+    }
+
+    /// Picks the put that a fault has failed in the event `hit`, and its second attempt.
+    fn pick_attempts(&mut self, hit: &Event, error: PutError) {
+        let puts = self.index.calls().iter().filter(|call| {
+            Some(call.caller) == hit.node
+                && matches!(call.request.sent.fact, Fact::Sent { kind: "put", .. })
+        });
+        // A server error follows the reply. The other errors are decided before the request.
+        let first = if error == PutError::ServerError {
+            let reply = |call: &TracedCall<'_>| Some(call.execution?.reply.arrival()?.number);
+            let answered =
+                puts.clone().filter(|call| reply(call).is_some_and(|it| it < hit.number));
+            answered.max_by_key(|call| reply(call))
+        } else {
+            puts.clone().find(|call| call.begin.number > hit.number)
+        };
+        let Some(first) = first else { return };
+
+        let is_resent = |call: &&TracedCall<'_>| {
+            call.begin.number > hit.number
+                && call.begin.number <= self.last
+                && call.label.len() > first.label.len()
+                && call.label.starts_with(first.label)
+        };
+        let attempts = [first].into_iter().chain(puts.clone().find(is_resent));
+        let events: Vec<&Event> = attempts.map(|call| call.main_event(self.last)).collect();
+        self.pick(events, Essential);
     }
 
     /// The first sign of trouble after a fault `began`: a log line among `complaints`, or the exit

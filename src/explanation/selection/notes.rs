@@ -24,6 +24,7 @@ use elara_simulation::world::fault::FaultRole;
 use elara_workloads::proof::HistoryProof;
 
 use crate::Relevance::{self, Context, Essential, Linked};
+use crate::repeats::repeated_lines;
 use crate::selection::Selection;
 
 /// The number of nodes whose last decision or last log line is shown.
@@ -39,10 +40,10 @@ pub(super) struct LoggedComplaint<'a> {
 }
 
 /// The note in an event: a remark that a node has written into the trace, or a line of its log.
-/// `None` for other events, and for a note that is empty, holds a state or is about a call.
+/// `None` for other events, and for a note that is empty, holds a state or records traffic.
 pub(super) fn note_of(event: &Event) -> Option<&Note> {
     match &event.fact {
-        Fact::Note(note) if matches!(note.kind, NoteKind::Call(..)) => None,
+        Fact::Note(note) if note.kind.is_traffic() => None,
         Fact::Note(note) if note.state.is_none() && !note.text.is_empty() => Some(note),
         _ => None,
     }
@@ -178,6 +179,39 @@ impl<'a> Selection<'a> {
             } else if !self.run.overview.host().is_black_box() {
                 self.pick(self.rarest_line(newest_first), Context);
             }
+        }
+    }
+
+    /// If a service is stuck, picks the line that an involved node still repeats after the last
+    /// fault: the most severe, and then the one that has begun last, since routine begins early.
+    pub fn pick_repeated_line(&mut self, violation: &ViolationReport) {
+        if !violation.property.is_liveness() && violation.found.kind != ViolationKind::Liveness {
+            return;
+        }
+
+        let overview = &self.run.overview;
+        let since = overview.health.recovery_since().unwrap_or_default();
+        let nodes: Vec<NodeId> = if self.nodes.is_empty() {
+            overview.cluster.members().collect()
+        } else {
+            self.nodes.iter().copied().collect()
+        };
+        let rank = |lines: &Vec<&Event>| {
+            let recent = lines.len() - lines.partition_point(|line| line.at < since);
+            (recent > 1, note_of(lines[0]).map(|note| severity(&note.text)), lines[0].number)
+        };
+
+        let end = violation.found.at;
+        let groups = nodes.into_iter().flat_map(|it| repeated_lines(self.run, self.words, it, end));
+        if let Some(lines) = groups.filter(|lines| rank(lines).0).max_by_key(rank) {
+            // Its sentence counts the other lines of the group. Lines from before the failing
+            // operation were only guesses.
+            let start = *self.period.start();
+            self.events.retain(|number, (event, _)| {
+                let is_line = note_of(event).is_some_and(|note| note.kind == NoteKind::Log);
+                !(is_line && *number < start) && lines.iter().all(|line| line.number != *number)
+            });
+            self.pick(lines.last().copied(), Linked);
         }
     }
 

@@ -139,7 +139,9 @@ impl Interventions {
             Intervention::ResetConnections => {
                 Some(InterventionResult::Reset(kernel.reset_connections()))
             }
-            Intervention::Cancel(_) => unreachable!("a valid scenario of programs has no `cancel`"),
+            Intervention::Cancel(_) | Intervention::FailPut(_) => {
+                unreachable!("a valid scenario of programs has no `{}`", intervention.kind())
+            }
             Intervention::Execute(text) => {
                 let command = match kernel.start_side_command(launch(text, ctx), ctx.machine()) {
                     Ok(command) => command,

@@ -164,7 +164,7 @@ fn catches_up(later: &Event, step: &Event) -> bool {
 fn importance(fact: &Fact) -> u8 {
     match fact {
         Fact::Covered(_) => 0,
-        Fact::Note(note) if note.state.is_some() => 1,
+        Fact::Note(note) if note.state.is_some() || note.text.is_empty() => 1,
         Fact::TimerFired { .. }
         | Fact::Claimed(Claim::Durable { .. } | Claim::Holds { .. } | Claim::Delivery(_))
         | Fact::Disk {

@@ -247,8 +247,8 @@ fn usual_rank(fact: &Fact, count: usize) -> Rank {
         // The stop that follows says the same.
         Fact::Incident(incident) if incident.precedes_stop() => Rank::Detail,
         Fact::Note(note) if note.kind == NoteKind::Log => Rank::Routine,
-        // The messages of the call show it.
-        Fact::Note(note) if matches!(note.kind, NoteKind::Call(..)) => Rank::Detail,
+        // The messages show it.
+        Fact::Note(note) if note.kind.is_traffic() => Rank::Detail,
         _ => Rank::Notable,
     }
 }

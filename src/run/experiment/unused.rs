@@ -158,7 +158,7 @@ fn drawn_only_by_swarms(scenario: &Scenario) -> Option<Omission> {
 /// Whether a fault of a scenario is one of a builder, whose `kind` is that in [`INJECTED`].
 fn is_instance(stated: &ConcreteFault, fault: Fault, kind: FaultKind) -> bool {
     if fault == Fault::Call {
-        return matches!(stated, ConcreteFault::Message(_));
+        return matches!(stated, ConcreteFault::Message(_)) || stated.kind() == FaultKind::PutError;
     }
     let ConcreteFault::Machine { effect: MachineFault::Disk(disk), .. } = stated else {
         return stated.kind() == kind;

@@ -172,6 +172,7 @@ fn why_no_effect(index: u32, scenario: &Scenario, overview: &Overview) -> &'stat
                 }
                 Intervention::ResetConnections => "no connection was open",
                 Intervention::Cancel(_) => "no handler waited often enough",
+                Intervention::FailPut(_) => "no `ObjectStore` got a put that can have this error",
                 Intervention::Execute(_) => {
                     "its command failed or never started; `--logs DIR` keeps its output"
                 }

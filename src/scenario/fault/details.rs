@@ -10,13 +10,14 @@ use elara_base::system::Description;
 use elara_base::system::survived::Fault;
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
-    ClockFault, DiskFault, Intervention, LinkChange, LinkFault, Loss, MessageFault, Target,
+    ClockFault, DiskFault, Intervention, LinkChange, LinkFault, Loss, MessageFault, PutError,
+    Target,
 };
 use serde_json::{Value, json};
 
 use crate::codec::{
-    Codec, DURATION, FLAG, INTERNED_TEXT, ORDINAL, POSITIVE_DURATION, PROBABILITY, SIGNED_DURATION,
-    TEXT, number32,
+    Codec, DURATION, FLAG, INTERNED_TEXT, Named, ORDINAL, POSITIVE_DURATION, PROBABILITY,
+    SIGNED_DURATION, TEXT, number32, word,
 };
 use crate::entries::read_entries;
 use crate::error::{Decoded, Problem};
@@ -245,6 +246,11 @@ pub fn intervention_keys(
             )
             .defaulted(nth, ORDINAL);
         }
+        Intervention::FailPut(error) => {
+            keys.key(name, "the nodes, on each of which one put gets the error")
+                .required(target, TARGET);
+            keys.key("how", "the error; default server-error").defaulted(error, word());
+        }
         Intervention::Execute(command) => {
             keys.key(name, "the command, which has the server's directory and environment")
                 .required(command, INTERNED_COMMAND);
@@ -265,13 +271,26 @@ pub fn intervention_keys(
     });
 }
 
+impl Named for PutError {
+    const TYPE_NAME: &'static str = "error of a put";
+    const NAMES: &'static [(&'static str, Self)] = &[
+        (Self::ServerError.name(), Self::ServerError),
+        (Self::Timeout.name(), Self::Timeout),
+        (Self::Conflict.name(), Self::Conflict),
+    ];
+}
+
 /// Rejects a fault of processes or TCP connections if the scenario's kind of nodes does not support
 /// it. The hint names a similar fault, such as `crash` for `kill-process`.
 pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>) -> Decoded<()> {
     let host = context.system().host;
-    let is_cancel = matches!(intervention, Intervention::Cancel(_));
+    let service_fault = match intervention {
+        Intervention::Cancel(_) => Some(Fault::Cancellation),
+        Intervention::FailPut(_) => Some(Fault::Call),
+        _ => None,
+    };
     if host.can_have(intervention.kind())
-        && (!is_cancel || context.system().is_exposed_to(Fault::Cancellation))
+        && service_fault.is_none_or(|fault| context.system().is_exposed_to(fault))
     {
         return Ok(());
     }
@@ -282,8 +301,9 @@ pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>
         Intervention::KillProcess(_) => ("real servers", "crash"),
         Intervention::Execute(_) => ("real servers", "damage"),
         Intervention::Cancel(_) => ("the `client` function of an untraced async service", "crash"),
+        Intervention::FailPut(_) => ("an async service with a store", "drop-message"),
     };
-    let hint = if is_cancel {
+    let hint = if service_fault.is_some() {
         format!("use `{other}`")
     } else if host.has_tcp && intervention.is_pause() {
         format!("use `{other}`, or run the service with `traced`")

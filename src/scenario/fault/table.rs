@@ -5,14 +5,14 @@ use std::time::Duration;
 use elara_simulation::world::fault::{
     ClockFault, ConcreteFault, DEFAULT_GRACE, DamageKind, DiskFault, FileDamage, Intervention,
     LinkChange, LinkFault, MachineFault, MessageFault, Partition, PartitionMode, PartitionShape,
-    PowerFailure, Target, Upgrade,
+    PowerFailure, PutError, Target, Upgrade,
 };
 
 use crate::fault::FaultSpec;
 
 /// All kinds of faults. The first match wins, so `restart` must come after the faults that have a
 /// `restart` key.
-pub const FAULTS: [FaultSpec; 28] = [
+pub const FAULTS: [FaultSpec; 29] = [
     FaultSpec {
         name: "partition",
         synonyms: &[
@@ -228,6 +228,16 @@ pub const FAULTS: [FaultSpec; 28] = [
         example: r#"{ "at": "7s", "cancel": "n1", "nth": 3 }"#,
         has_duration: false,
         default_fault: || MachineFault::Kernel(Intervention::Cancel(1)).on(Target::All),
+    },
+    FaultSpec {
+        name: "put-error",
+        synonyms: &["resend-put", "s3-error"],
+        about: "A put to an object store gets an error that the client of S3 hides or renames.",
+        example: r#"{ "at": "7s", "put-error": "n1", "how": "server-error" }"#,
+        has_duration: false,
+        default_fault: || {
+            MachineFault::Kernel(Intervention::FailPut(PutError::ServerError)).on(Target::All)
+        },
     },
     FaultSpec {
         name: "execute",

@@ -68,7 +68,7 @@ impl Simulation {
             | InterventionResult::Reset(1..) => {
                 self.faults.took_effect.insert(fault.index, true);
             }
-            InterventionResult::Cancelled { .. } => {
+            InterventionResult::Cancelled { .. } | InterventionResult::PutFailed(_) => {
                 self.faults.took_effect.insert(fault.index, true);
                 self.faults.spans[fault_id as usize].unaffected.retain(|other| *other != node);
             }

@@ -26,6 +26,7 @@ use crate::Simulation;
 use crate::faults::{FaultId, FaultState};
 use crate::options::SimulationOptions;
 use crate::world::cluster::{KindTolerance, Topology};
+use crate::world::fault::PutError;
 use crate::world::fault::{
     ClockFault, ConcreteFault, DamageKind, DiskFault, FaultEnd, FileDamage, Intervention,
     LinkChange, LinkFault, MachineFault, MessageFault, Partition, PartitionMode, PartitionShape,
@@ -40,7 +41,7 @@ const NODES: u32 = 5;
 const STEP: Duration = Duration::from_millis(50);
 
 /// All kinds but `administer`, which needs real servers.
-const KINDS: [FaultKind; 26] = [
+const KINDS: [FaultKind; 27] = [
     FaultKind::Partition,
     FaultKind::Link,
     FaultKind::DropMessage,
@@ -59,6 +60,7 @@ const KINDS: [FaultKind; 26] = [
     FaultKind::PauseThread,
     FaultKind::ResetConnections,
     FaultKind::Cancel,
+    FaultKind::PutError,
     FaultKind::Execute,
     FaultKind::SlowCpu,
     FaultKind::FaultPoint,
@@ -117,6 +119,7 @@ impl KernelHooks<Self> for BusyNode {
                 request: RequestId { session: 1, sequence: 1 },
                 nth,
             },
+            Intervention::FailPut(error) => InterventionResult::PutFailed(error),
             Intervention::Execute(_) => InterventionResult::Executed(CommandEnd::Succeeded),
         };
         ctx.machine().report_intervention(fault, result);
@@ -204,6 +207,7 @@ fn fault_of(
         FaultKind::PauseThread => kernel(Intervention::PauseThread("worker")),
         FaultKind::ResetConnections => kernel(Intervention::ResetConnections),
         FaultKind::Cancel => kernel(Intervention::Cancel(1)),
+        FaultKind::PutError => kernel(Intervention::FailPut(PutError::ServerError)),
         FaultKind::Execute => kernel(Intervention::Execute("true")),
         FaultKind::SlowCpu => MachineFault::SlowCpu(STEP / 2).on(target),
         FaultKind::FaultPoint => MachineFault::Point("point").on(target),

@@ -10,7 +10,7 @@ mod trigger;
 use std::time::Duration;
 
 pub use elara_base::node::disk::DiskAction;
-pub use elara_base::node::intervention::Intervention;
+pub use elara_base::node::intervention::{Intervention, PutError};
 pub use elara_base::node::unsynced::Loss;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
@@ -207,7 +207,12 @@ impl ConcreteFault {
         matches!(
             self,
             Self::Message(_)
-                | Self::Machine { effect: MachineFault::Kernel(Intervention::Cancel(_)), .. }
+                | Self::Machine {
+                    effect: MachineFault::Kernel(
+                        Intervention::Cancel(_) | Intervention::FailPut(_)
+                    ),
+                    ..
+                }
         )
     }
 

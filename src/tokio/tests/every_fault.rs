@@ -55,6 +55,8 @@ fn case(kind: &str, is_traced: bool) -> (&'static str, Outcome) {
         "reset-connections" => (r#""n1""#, Symptom("connection.reset")),
         "cancel" if is_traced => (r#""n1""#, Refusal("an untraced async service")),
         "cancel" => (r#""all""#, Symptom("handler.dropped")),
+        // The tests of `docs/examples/object-log` have an object store.
+        "put-error" => (r#""n1""#, Refusal("needs an async service with a store")),
         "execute" => (r#""true", "on": "n1""#, Refusal("needs real servers")),
         "slow-cpu" => {
             (r#"{"nodes": "n1", "handler": "600ms"}, "for": "1s""#, Symptom("task.stalled"))

@@ -3,10 +3,12 @@
 
 use std::time::Duration;
 
-use elara_tokio::{Cluster, Remote, service};
+use elara::run::{RunOptions, run_on};
+use elara_tokio::{Cluster, Fault, Remote, service};
 use object_store::integration as suite;
 use object_store::memory::InMemory;
-use object_store::{Error, ObjectStoreExt};
+use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode};
+use tokio::time::sleep;
 
 /// A script on an empty bucket, which takes the calls of `test`.
 fn on_bucket(test: impl AsyncFn(Remote<InMemory>) + Send + Sync + 'static) -> Cluster {
@@ -85,4 +87,90 @@ fn a_rename_can_fail_between_its_copy_and_its_delete() {
     });
     let lost = r#""drop-message": {"from": "client", "to": "s3", "kind": "delete"}"#;
     with_fault(cluster, lost).expect_ok(1..=3);
+}
+
+/// A script whose first put of a fitting mode gets this error.
+fn with_put_error(
+    how: &str,
+    test: impl AsyncFn(Remote<InMemory>) + Send + Sync + 'static,
+) -> Cluster {
+    let cluster = on_bucket(async move |bucket| {
+        sleep(Duration::from_millis(1)).await;
+        test(bucket).await;
+    });
+    with_fault(cluster, &format!(r#""put-error": "client", "how": "{how}""#))
+}
+
+async fn content(bucket: &Remote<InMemory>) -> Vec<u8> {
+    bucket.get(&"a".into()).await.unwrap().bytes().await.unwrap().into()
+}
+
+#[test]
+fn a_put_if_absent_that_is_resent_is_refused_because_of_itself() {
+    let cluster = with_put_error("server-error", async |bucket| {
+        let result = bucket.put_opts(&"a".into(), "mine".into(), PutMode::Create.into()).await;
+        assert!(matches!(result, Err(Error::AlreadyExists { .. })));
+        assert_eq!(content(&bucket).await, b"mine");
+    });
+    cluster.expect_ok(1..=3);
+}
+
+#[test]
+fn an_update_that_is_resent_is_refused_because_of_itself() {
+    let cluster = on_bucket(async |bucket| {
+        let version = bucket.put(&"a".into(), "old".into()).await.unwrap().into();
+        sleep(Duration::from_secs(1)).await;
+        let mode = PutMode::Update(version);
+        let result = bucket.put_opts(&"a".into(), "mine".into(), mode.into()).await;
+        assert!(matches!(result, Err(Error::Precondition { .. })));
+        assert_eq!(content(&bucket).await, b"mine");
+    });
+    cluster.set(r#"faults=[{"at": "0.5s", "put-error": "client"}]"#).expect_ok(1..=3);
+}
+
+#[test]
+fn a_put_that_has_timed_out_overwrites_a_later_one() {
+    let cluster = with_put_error("timeout", async |bucket| {
+        // The client does not resend a conditional put after a timeout.
+        bucket.put_opts(&"b".into(), "0".into(), PutMode::Create.into()).await.unwrap();
+
+        bucket.put(&"a".into(), "1".into()).await.unwrap();
+        bucket.put(&"a".into(), "2".into()).await.unwrap();
+        assert_eq!(content(&bucket).await, b"2");
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(content(&bucket).await, b"1");
+    });
+    cluster.expect_ok(1..=3);
+}
+
+#[test]
+fn a_conflict_says_that_an_absent_object_exists() {
+    let cluster = with_put_error("conflict", async |bucket| {
+        let result = bucket.put_opts(&"a".into(), "mine".into(), PutMode::Create.into()).await;
+        assert!(matches!(result, Err(Error::AlreadyExists { .. })));
+        assert!(matches!(bucket.head(&"a".into()).await, Err(Error::NotFound { .. })));
+    });
+    cluster.expect_ok(1..=3);
+}
+
+#[test]
+fn puts_get_errors_unless_the_cluster_assumes_no_faults_of_calls() {
+    let writer = || {
+        let write = async |host: elara_tokio::HostContext| -> elara_tokio::Result {
+            loop {
+                _ = host.remote::<InMemory>("s3").put(&"a".into(), "1".into()).await;
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        service(write).nodes(1).store("s3", InMemory::new).always("true", |_| true)
+    };
+    let has_errors = |cluster: Cluster| {
+        (1..=10).any(|seed| {
+            let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+            let run = run_on(&cluster, &cluster.scenario(), &options).unwrap();
+            run.exposure.faults.get("put-error").is_some_and(|count| *count > 0)
+        })
+    };
+    assert!(has_errors(writer()));
+    assert!(!has_errors(writer().assumes_no([Fault::Call])));
 }

@@ -57,7 +57,7 @@ fn cluster() -> Cluster<Node> {
         })
         .named("object-log")
         .safeguard("conditional-put", "A put overwrites the entry of another writer.")
-        .safeguard("own-entry-check", "A retried put that finds its entry taken is made again.")
+        .safeguard("own-entry-check", "A put that finds its own entry is made again.")
         .safeguard("read-barrier", "A read trusts the writer's memory.")
         .safeguard("snapshot-check", "Any put that succeeds is acknowledged.")
         .safeguard("apply-after-put", "The memory changes first, and is rolled back on an error.")
@@ -85,8 +85,21 @@ fn a_plain_put_overwrites_an_acknowledged_entry() {
 
 #[test]
 fn a_retry_of_a_put_that_has_taken_effect_adds_twice() {
-    let parts = ["gets a timeout", "refused, it already exists"];
-    expect_bug(&cluster().without("own-entry-check"), &parts);
+    let careless = || cluster().without("own-entry-check");
+    let refusal = "refused, it already exists";
+    expect_bug(
+        &careless().set(r#"nemesis={"swarm": ["lost-call"]}"#),
+        &["gets a timeout", refusal],
+    );
+
+    let resent = careless().set(r#"nemesis={"swarm": ["put-error"]}"#);
+    expect_bug(&resent, &["gets a 500 for a put that has succeeded", "(resent)", refusal]);
+}
+
+/// The writer once looked for its own entry only after a retry of its own.
+#[test]
+fn a_put_that_the_client_has_resent_adds_once() {
+    elara::testing::expect_fixed(&cluster(), "scenarios/regressions");
 }
 
 #[test]

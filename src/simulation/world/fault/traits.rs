@@ -66,6 +66,7 @@ pub enum FaultClass {
     PauseProcess,
     PauseThread,
     PowerFailure,
+    PutError,
     Reconfigure,
     ResetConnections,
     /// Crashes, stops and upgrades, and the repairs that start nodes.
@@ -383,6 +384,7 @@ const fn kernel(intervention: Intervention) -> FaultTraits {
         Intervention::ResetConnections => (FaultClass::ResetConnections, Disrupted, ByItself),
         Intervention::Execute(_) => (FaultClass::Execute, Disrupted, ByItself),
         Intervention::Cancel(_) => (FaultClass::Cancel, Disrupted, ByItself),
+        Intervention::FailPut(_) => (FaultClass::PutError, ProcessEffect::None, ByItself),
     };
     FaultTraits {
         class,
@@ -392,7 +394,11 @@ const fn kernel(intervention: Intervention) -> FaultTraits {
         clock: ClockEffect::None,
         links: LinkHarm::None,
         ends,
-        blocks_repair: RepairDelay::WhileActive,
+        // Like the fault of a message, that of a put may wait for long without any harm.
+        blocks_repair: match intervention {
+            Intervention::FailPut(_) => RepairDelay::None,
+            _ => RepairDelay::WhileActive,
+        },
         has_lying_sync: false,
         leaves_backlog: false,
         // No process or connection may match.
@@ -470,6 +476,7 @@ impl FaultClass {
             Self::PauseProcess => "pause-process",
             Self::PauseThread => "pause-thread",
             Self::PowerFailure => "power-failure",
+            Self::PutError => "put-error",
             Self::Reconfigure => "reconfigure",
             Self::ResetConnections => "reset-connections",
             Self::Restart => "restart",

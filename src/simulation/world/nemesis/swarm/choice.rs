@@ -256,10 +256,15 @@ impl FaultChoice {
         )
     }
 
-    /// Whether a fault of this kind hits a single call or handler. One such fault seldom matters,
-    /// so a run gets many of them besides its rounds.
-    pub const fn is_scattered(&self) -> bool {
-        matches!(self.kind, SwarmKind::LostCall | SwarmKind::SlowCall | SwarmKind::Cancel)
+    /// The possible numbers of faults that a run gets besides its rounds, if a fault of this kind
+    /// hits a single call or handler. One such fault seldom matters.
+    pub const fn scattered_counts(&self) -> Option<&'static [u64]> {
+        match self.kind {
+            SwarmKind::LostCall | SwarmKind::SlowCall | SwarmKind::PutError => Some(&[0, 2, 8, 24]),
+            // A leak, such as that of a pool's permits, shows only after many cancellations.
+            SwarmKind::Cancel => Some(&[0, 2, 8, 24, 200]),
+            _ => None,
+        }
     }
 
     pub const fn is_command(&self) -> bool {
