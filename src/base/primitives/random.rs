@@ -15,8 +15,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use rand::{Rng, SeedableRng, TryRng};
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{Rng, SeedableRng, TryRng};
 
 use crate::primitives::time::nanos;
 
