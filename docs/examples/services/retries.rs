@@ -7,14 +7,11 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::{Body, to_bytes};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::post;
-use elara_tokio::net::{TcpListener, TcpStream};
+use elara_tokio::net::TcpListener;
 use elara_tokio::{Cluster, Result, Value};
-use hyper::Request;
-use hyper_util::rt::TokioIo;
 use tokio::time::{sleep, timeout};
 
 use crate::counterexample::expect_steps;
@@ -42,12 +39,8 @@ async fn add_alone(counter: State<Arc<Counter>>, amount: Path<i64>) -> (StatusCo
 }
 
 async fn send(path: &str) -> Result<Value> {
-    let stream = TokioIo::new(TcpStream::connect("api:80").await?);
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
-    tokio::spawn(connection);
-    let response = sender.send_request(Request::post(path).body(Body::empty())?).await?;
-    let body = to_bytes(Body::new(response.into_body()), usize::MAX).await?;
-    let sum: i64 = str::from_utf8(&body)?.parse()?;
+    let client = reqwest::Client::builder().no_proxy().build()?;
+    let sum: i64 = client.post(format!("http://api{path}")).send().await?.text().await?.parse()?;
     Ok(if sum == 0 { Value::Nil } else { sum.into() })
 }
 

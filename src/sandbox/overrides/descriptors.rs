@@ -138,7 +138,8 @@ overrides! {
         // SAFETY: the caller provides `count` entries.
         let asked = unsafe { items(entries, count as usize) };
         serve(asked.iter().map(|entry| entry.fd).max().unwrap_or(0), |posix| {
-            let interests = Vec::from_iter(asked.iter().map(|at| (at.fd, at.events as u16 as u32)));
+            let interests: Vec<_> =
+                asked.iter().map(|at| (at.fd, u32::from(at.events.cast_unsigned()))).collect();
             if !interests.iter().all(|&(fd, _)| is_simulated(fd)) {
                 return Err(refuse(Escape::RealDescriptor));
             }

@@ -259,7 +259,9 @@ macro_rules! stats {
 }
 
 stats! {
-    stat stat64 => (path: *const c_char, found: *mut libc::stat64) { stat_at(AT_FDCWD, path, found, 0) }
+    stat stat64 => (path: *const c_char, found: *mut libc::stat64) {
+        stat_at(AT_FDCWD, path, found, 0)
+    }
     lstat lstat64 => (path: *const c_char, found: *mut libc::stat64) {
         stat_at(AT_FDCWD, path, found, libc::AT_SYMLINK_NOFOLLOW)
     }

@@ -14,6 +14,7 @@ use libc::{c_int, c_long, c_void, pthread_attr_t, pthread_t, sem_t, timespec};
 
 use super::{fail_with_errno, length_of_wait, posix, refuses, timespec_of, with_signal_handlers};
 use crate::other_runs::{GracePeriod, count_wake, wake_count};
+use crate::posix::Posix;
 use crate::{Escape, Run, end_process, in_turn, on_run};
 
 const LOCKED_OUT: &str = "waits for a lock that a node's blocking work may hold; read that state \
@@ -115,7 +116,7 @@ impl Thread {
     /// Starts a thread that waits for its first `resume`. An error is that of the real call.
     ///
     /// # Safety
-    /// The arguments must be valid for pthread_create(3).
+    /// The arguments must be valid for `pthread_create`.
     unsafe fn start(
         id: *mut pthread_t,
         attributes: *const pthread_attr_t,
@@ -224,6 +225,7 @@ pub fn on_run_thread(code: &mut dyn FnMut()) {
     let mut result = Ok(());
     let request: *mut (dyn FnMut() + '_) =
         &mut || result = catch_unwind(AssertUnwindSafe(&mut *code));
+    #[expect(clippy::transmute_ptr_to_ptr, reason = "a cast may not extend the lifetime")]
     // SAFETY: only the lifetime changes, and `resume` has finished the call when `suspend` returns.
     let request = unsafe { mem::transmute::<*mut (dyn FnMut() + '_), *mut dyn FnMut()>(request) };
     with_current(|shared| shared.request.set(Some(request)));
@@ -312,7 +314,7 @@ impl Wait<'_> {
     /// Waits for another thread of the node. `None` if the wait is for a real thread instead: that
     /// must not change the order of the node's threads.
     fn untimed(&self, run: &Run<'_>) -> Option<c_long> {
-        let may_be_for_pool = posix().map_or(run.threads.get() > 0, |posix| posix.has_threads());
+        let may_be_for_pool = posix().map_or(run.threads.get() > 0, Posix::has_threads);
         if !may_be_for_pool || !run.is_confined() || self.is_static() {
             return None;
         }
