@@ -4,7 +4,7 @@
 //! only the default scenario. `proofs/` has schedules that show the bugs of the first three groups
 //! without a search.
 //!
-//! `consensus-bugs score [NAME ...]` measures the tables of `docs/explanation/search.md`, for the
+//! `consensus-bugs score [NAME ...]` measures the tables of `README.md` in this folder, for the
 //! bugs, the systems or the group (`guiding`, `set-aside`, `variants`, `shapes`) with these names.
 //! With any other arguments, the program is elara's command line for these systems.
 
@@ -105,7 +105,7 @@ mod tests {
             subject.bugs.iter().for_each(|bug| assert_found(&subject, bug));
         }
 
-        // This one was set aside at first, but has since guided the episodes.
+        // This bug of the group `set-aside` has guided the episodes.
         let snapshots = subject("raft-snapshots");
         let stale_read = snapshots.bugs.iter().find(|bug| bug.name == "fresh-read-context");
         assert_found(&snapshots, stale_read.expect("it exists"));

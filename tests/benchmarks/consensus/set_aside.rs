@@ -1,4 +1,4 @@
-//! The published bugs that were set aside to judge leader churn. They have since guided episodes.
+//! Published bugs in separate implementations. They are no held-out set: they guide the episodes.
 
 mod common;
 mod lightweight_transactions;

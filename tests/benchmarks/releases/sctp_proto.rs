@@ -316,7 +316,7 @@ impl Node for Host {
         | Packet::Reconfig(chunks)
         | Packet::ForwardTsn(chunks)
         | Packet::Control(chunks)) = packet;
-        // A late INIT would close the association; see docs/findings.md.
+        // A late INIT would close the association; see docs/findings/sctp-proto.md.
         if chunks.0[12] == INIT && self.application.is_connected {
             return;
         }
