@@ -1,8 +1,9 @@
 //! The description of a system: all that the rest of elara knows about it.
 //!
 //! Checkers, nemesis, sweeps, the schema of scenario files and `elara explain` read only a
-//! [`Description`], so a user's cluster is treated like the shipped systems. Those write theirs by
-//! hand, and each call of the builder `elara::Cluster` edits one.
+//! [`Description`]. The shipped systems write theirs by hand, and each call of the builder
+//! `elara::Cluster` edits one. Where the two are treated differently, the code asks for the
+//! [`Author`].
 //!
 //! The node factory gets a [`SystemConfig`]: the options from the scenario, and the patterns that
 //! are off.

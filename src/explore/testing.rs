@@ -3,8 +3,8 @@
 //! A failing test shrinks the run, saves it in [`FOLDER`], explains it, and says how to replay it.
 //! Paths are relative to the working directory, which `cargo test` sets to the root of the package.
 //!
-//! Tests and [records](crate::records) are the only library code that uses files, because a test
-//! has no command line to do it.
+//! Tests and [records](crate::records) use files themselves, because a test has no command line to
+//! do it.
 
 mod cases;
 mod counterexample;
