@@ -1,4 +1,19 @@
-# Publishes the version that a tag names. docs/guides/releasing.md has the steps before it.
+# Publishes the version that a tag names. docs/CONTRIBUTING.md has the steps before each release.
+#
+# The first release also needs this set-up:
+#
+# 1. Push the repository to GitHub. Set `repository` in `[workspace.package]`, and inherit it in each
+#    published crate. crates.io needs it to resolve the README's links.
+# 2. Turn on GitHub's private vulnerability reporting, and name it as the contact in docs/SECURITY.md.
+# 3. In the Pages settings, choose GitHub Actions as the source. Allow `v*` tags to deploy to the
+#    `github-pages` environment.
+# 4. Check that the crate names are still free. Create a crates.io token that can publish new crates
+#    and updates. Store it as the secret CARGO_REGISTRY_TOKEN in a `crates-io` environment that only
+#    `v*` tags may use.
+# 5. Ask the crates.io team to raise your rate limit, because elara has many crates. Otherwise the
+#    job `crates` fails after five new crates, and you must rerun it every ten minutes. A rerun skips
+#    the crates that are already published.
+# 6. Add `cargo install elara --locked` to the README, with links to the binaries and the site.
 name: release
 
 on:
