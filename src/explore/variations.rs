@@ -7,6 +7,11 @@
 //! A variation is an ordinary scenario with an ordinary verdict. If it fails, that is a real
 //! counterexample. If none does, that is evidence and no proof. To weigh it, the shrinker records
 //! how many of the variations fail while the bug is known to be there.
+//!
+//! A failure is the recorded one if it has the same checker and signature. The signature of a Rust
+//! panic is its source location, which an edit above it moves. So a panic with the same words, in a
+//! file of the same name, counts too, and the report says that it has assumed this. A hang or a
+//! crash of the process is recorded as a panic.
 
 mod names;
 mod neighbourhood;

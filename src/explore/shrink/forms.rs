@@ -3,7 +3,8 @@
 //!
 //! The cause of a bug in a protocol is usually in a message, and only steps show each one. So a
 //! timed failure of a user's nodes is tried as steps too, in the order of its trace, if they must
-//! survive any order. It stays timed if it needs its times, a clock or a disk.
+//! survive any order. It stays timed if it needs its times, a clock or a disk, if its scenario
+//! neither delays nor loses anything, or if most of its steps would be timers.
 //!
 //! The other way round, a stepped run that loses unsynced data is tried with only its restarts,
 //! because the search for a missing fsync needs faults at times. elara's own systems prefer that
