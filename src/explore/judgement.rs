@@ -3,6 +3,12 @@
 //! The exit code, the first line of a report, the panic of a test, `JUnit` and the page all read
 //! this answer. A shard is judged like a sweep, except that it leaves its unreached `sometimes` to
 //! the merge: another shard may reach them.
+//!
+//! An unknown run makes the sweep unknown, unless it is inconclusive by chance: no random fault
+//! took effect in it, or it is one of a minority in which a scheduled fault missed, or the faults
+//! left no time for any update. If all stepped or all timed runs are unknown, and they are at least
+//! eight, the sweep is unknown too. A failed command of `administer` or `execute` is never
+//! tolerated.
 
 use elara_base::words::{count_of, with_thousands_separators};
 use elara_run::report::Search;
