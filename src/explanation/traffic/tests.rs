@@ -118,7 +118,8 @@ proptest! {
         cuts in vec(any::<Index>(), 0..20),
     ) {
         let mut notes = Notes::default();
-        let by_byte = [CLIENT, SERVER].map(|side| notes.transfer(side, &bytes_of(&generated, side), &cuts));
+        let by_byte =
+            [CLIENT, SERVER].map(|side| notes.transfer(side, &bytes_of(&generated, side), &cuts));
         let found = notes.exchanges();
         assert_eq!(found.len(), generated.len());
 
@@ -146,7 +147,8 @@ proptest! {
 
         let found = notes.exchanges();
         let mut start = 0;
-        for (exchange, [_, response]) in found.iter().filter(|it| it.target.is_some()).zip(&generated) {
+        let requests = found.iter().filter(|it| it.target.is_some());
+        for (exchange, [_, response]) in requests.zip(&generated) {
             let text = exchange.response.as_ref().map(|it| &*it.text);
             if end <= start {
                 assert_eq!(text, None);

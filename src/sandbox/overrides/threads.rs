@@ -328,8 +328,8 @@ impl Wait<'_> {
         is_woken.then_some(0)
     }
 
-    /// Waits for as long as another run may hold the lock. They share some locks on the heap, such as
-    /// that of a test's output. Returns whether the wait is over.
+    /// Waits for as long as another run may hold the lock. They share some locks on the heap, such
+    /// as that of a test's output. Returns whether the wait is over.
     fn ends_through_other_runs(&self, run: &Run<'_>) -> bool {
         loop {
             let wakes = wake_count(self.address());
