@@ -6,7 +6,7 @@ use elara_tokio::Cluster;
 
 /// Expects that a search finds the bug, and that its counterexample has these parts in this order.
 #[track_caller]
-pub fn expect_steps(cluster: &Cluster, parts: &[&str]) {
+pub fn expect_steps<S: 'static>(cluster: &Cluster<S>, parts: &[&str]) {
     let test = AssertUnwindSafe(|| cluster.expect_ok(1..=200));
     let message: String = *catch_unwind(test).expect_err("the test fails").downcast().unwrap();
 

@@ -1,4 +1,4 @@
-//! A web service on axum, and its client on reqwest. Only the tests at the end know of elara.
+//! A web service on axum, and its client on reqwest. Only `ask` and the tests know of elara.
 
 mod repeated;
 mod store;
@@ -38,8 +38,8 @@ async fn write(State(store): State<Shared>, Path((key, value)): Path<(String, St
 }
 
 /// Clients on all nodes use the service on the first node.
-async fn ask(client: &reqwest::Client, operation: Operation) -> reqwest::Result<Value> {
-    let Operation { function, key, value } = operation;
+async fn ask(Operation { function, key, value }: Operation) -> reqwest::Result<Value> {
+    let client = reqwest::Client::builder().no_proxy().build()?;
     let request = match &*function {
         "read" => client.get(format!("http://n1:8080/{key}")),
         _ => client.post(format!("http://n1:8080/{key}/{value}")),
@@ -48,12 +48,9 @@ async fn ask(client: &reqwest::Client, operation: Operation) -> reqwest::Result<
     Ok(body.parse().map_or(value, Value::Int))
 }
 
-fn cluster(syncs: bool) -> elara_tokio::Cluster<reqwest::Client> {
-    elara_tokio::service(async move |host| {
-        tokio::spawn(async move { host.exit(format!("{:?}", serve(syncs).await)) });
-        Ok(reqwest::Client::builder().no_proxy().build()?)
-    })
-    .client(&["read", "write"], async |node, operation| ask(node.service().await, operation).await)
+fn cluster(syncs: bool) -> elara_tokio::Cluster {
+    elara_tokio::service(async move |_| Ok(serve(syncs).await?))
+        .client(&["read", "write"], async |_, operation| ask(operation).await)
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use libc::{c_int, c_long, c_uint, c_void, epoll_event, iovec, pollfd};
 
-use super::{fail_with_errno, posix, refuses};
+use super::{fail_with_errno, fill, is_in_turn, posix, refuses};
 use crate::posix::errors::number_of;
 use crate::posix::{DESCRIPTORS, Fd, Posix, refuse};
 use crate::{Escape, in_turn};
@@ -26,7 +26,13 @@ overrides! {
 
     fn read(fd: c_int, bytes: *mut u8, count: usize) -> isize {
         // SAFETY: the caller provides room for `count` bytes.
-        serve(fd, |posix| posix.read(fd, unsafe { room(bytes, count) }, None))
+        unsafe {
+            if is_random_device(fd) {
+                fill(bytes, count).map(|()| count as isize)
+            } else {
+                serve(fd, |posix| posix.read(fd, room(bytes, count), None))
+            }
+        }
     }
 
     fn readv(fd: c_int, parts: *const iovec, count: c_int) -> isize {
@@ -227,6 +233,21 @@ pub(super) fn serve<T: Returned, C: TryFrom<i64>>(
 ) -> Option<C> {
     let outside = || Err(io::Error::from_raw_os_error(libc::EBADF));
     is_simulated(fd).then(|| returned(posix().map_or_else(outside, call)))
+}
+
+/// Whether a user's code has opened /dev/random or /dev/urandom as this descriptor.
+fn is_random_device(fd: Fd) -> bool {
+    let mut found = MaybeUninit::<libc::stat64>::uninit();
+    // SAFETY: there is room for the result, and a call that succeeds has written it.
+    let found = unsafe {
+        if is_simulated(fd) || !is_in_turn() || libc::fstat64(fd, found.as_mut_ptr()) != 0 {
+            return false;
+        }
+        found.assume_init()
+    };
+    // Source: Linux's Documentation/admin-guide/devices.txt.
+    let devices = [libc::makedev(1, 8), libc::makedev(1, 9)];
+    found.st_mode & libc::S_IFMT == libc::S_IFCHR && devices.contains(&found.st_rdev)
 }
 
 /// Fails the node, because it has made this call.
