@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use elara_base::node::script::{STOP_HANDLED, STOP_UNHANDLED};
+use elara_base::node::script::{RETURNED, STOP_HANDLED, STOP_UNHANDLED};
 use elara_base::node::variant::action_kind;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::system::{Description, OptionKind, OptionValue, SystemConfig};
@@ -369,6 +369,9 @@ impl Exposure {
     /// sentences of [`not_tested`](crate::not_tested). Lines without content are left out.
     #[must_use]
     pub fn summary(&self, off: &[String]) -> Vec<(&'static str, String)> {
+        let mut reached = self.coverage.clone();
+        // It only tells the simulation that a node has started.
+        reached.remove(RETURNED);
         let mut lines = vec![
             ("Searches", self.searches_in_words()),
             ("Faults", self.injected()),
@@ -377,7 +380,7 @@ impl Exposure {
             ("Messages", by_frequency(&self.messages)),
             ("Actions", by_frequency(&self.actions)),
             ("Operations", by_frequency(&self.operations)),
-            ("Reached", by_frequency(&self.coverage)),
+            ("Reached", by_frequency(&reached)),
         ];
         lines.extend(self.not_tested(off).into_iter().map(|sentence| ("Not tested", sentence)));
         lines.retain(|(_, text)| !text.is_empty());

@@ -46,6 +46,7 @@ tokio::task_local! {
 pub(crate) struct Outcome {
     pub value: Box<dyn Any + Send>,
     pub text: String,
+    pub is_refused: bool,
 }
 
 /// Runs on the store. Its flag says whether the outcome needs a text.
@@ -129,10 +130,10 @@ impl Call {
             let _blame = Blame { process: &process, call: &self };
 
             let needs_text = Machine::current(|machine| machine.is_log_read());
-            let Outcome { value, text } = work(slot, needs_text).await;
+            let Outcome { value, text, is_refused } = work(slot, needs_text).await;
             *self.result.lock().expect("no code panics with this lock") = Some(value);
             self.result_text.get_or_init(|| text);
-            process.report_call(&self, CallStage::Executed);
+            process.report_call(&self, CallStage::Executed { is_refused });
         });
     }
 
@@ -143,12 +144,13 @@ impl Call {
 
     /// Writes the note of a stage, and directly after it sends the stage's message, if it has one.
     pub fn emit(self: Arc<Self>, stage: CallStage, ctx: &mut Context<'_, AsyncNode>) {
-        let text = if stage == CallStage::Executed { self.result_text() } else { &self.label };
+        let is_result = matches!(stage, CallStage::Executed { .. });
+        let text = if is_result { self.result_text() } else { &self.label };
         ctx.note(|| Note::from(Text::quotation(text)).kind(NoteKind::Call(self.id, stage)));
 
         match stage {
             CallStage::Sent { .. } => ctx.send(self.store, HostMessage::Request(self)),
-            CallStage::Executed => ctx.send(self.id.caller, HostMessage::Reply(self)),
+            CallStage::Executed { .. } => ctx.send(self.id.caller, HostMessage::Reply(self)),
             CallStage::TimedOut | CallStage::Dropped => {}
         }
     }

@@ -117,15 +117,18 @@ impl<T: 'static> Remote<T> {
         label: impl Into<String>,
         work: impl AsyncFnOnce(&T) -> R + Send + 'static,
     ) -> io::Result<R> {
-        self.call_shown_by(label.into(), work, |result, text| write!(text, "{result:?}")).await
+        let write_result: WriteResult<R> = |result, text| write!(text, "{result:?}");
+        self.call_shown_by(label.into(), work, write_result, |_| false).await
     }
 
-    /// Like [`call`](Self::call), with another text for the result.
+    /// Like [`call`](Self::call), with another text for the result. `is_refused` says whether a
+    /// result means that the call has changed nothing.
     pub(crate) async fn call_shown_by<R: Send + 'static>(
         &self,
         label: String,
         work: impl AsyncFnOnce(&T) -> R + Send + 'static,
         write_result: WriteResult<R>,
+        is_refused: fn(&R) -> bool,
     ) -> io::Result<R> {
         let work: Work = Box::new(move |slot, needs_text| {
             Box::pin(async move {
@@ -137,7 +140,11 @@ impl<T: 'static> Remote<T> {
                     // The write fails when the excerpt is full.
                     _ = write_result(&result, &mut text);
                 }
-                Outcome { value: Box::new(result), text: text.into() }
+                Outcome {
+                    is_refused: is_refused(&result),
+                    value: Box::new(result),
+                    text: text.into(),
+                }
             })
         });
 

@@ -40,20 +40,25 @@ fn its_runs_repeat() {
 
 #[test]
 fn a_retry_with_a_new_id_adds_twice() {
-    expect_steps(&cluster(Bugs { fresh_id: true, ..Bugs::default() }), &["XX"]);
+    let steps =
+        ["linearizability", "\"forwarded\":true", "retrying", "\"forwarded\":true", "`200 OK`"];
+    expect_steps(&cluster(Bugs { fresh_id: true, ..Bugs::default() }), &steps);
 }
 
 #[test]
 fn a_lease_that_counts_from_the_reply_lasts_too_long() {
-    expect_steps(&cluster(Bugs { late_lease: true, ..Bugs::default() }), &["XX"]);
+    let steps = ["linearizability", "put lease", "put counters/", "put lease", "reads key"];
+    expect_steps(&cluster(Bugs { late_lease: true, ..Bugs::default() }), &steps);
 }
 
 #[test]
 fn a_dropped_handler_leaves_its_key_busy() {
-    expect_steps(&cluster(Bugs { no_guard: true, ..Bugs::default() }), &["XX"]);
+    let steps = ["progress", "hyper drops the handler", "`503 Service Unavailable` with `busy`"];
+    expect_steps(&cluster(Bugs { no_guard: true, ..Bugs::default() }), &steps);
 }
 
 #[test]
 fn a_leader_serves_after_it_has_released_its_lease_at_shutdown() {
-    expect_steps(&cluster(Bugs { early_release: true, ..Bugs::default() }), &["XX"]);
+    let steps = ["linearizability", "is asked to stop", "put lease = 0 bytes", "reads key"];
+    expect_steps(&cluster(Bugs { early_release: true, ..Bugs::default() }), &steps);
 }

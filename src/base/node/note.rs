@@ -123,7 +123,10 @@ pub enum CallStage {
         handling: Option<RequestId>,
     },
     /// The store has run it, and sends the reply in the next event.
-    Executed,
+    Executed {
+        /// Whether it is known to have changed nothing, as a put whose condition is false.
+        is_refused: bool,
+    },
     /// The caller's timeout has passed without a reply.
     TimedOut,
     /// The caller has dropped its future before the reply.

@@ -40,6 +40,8 @@ pub struct Execution<'a> {
     pub end: &'a Event,
     /// The text of its result.
     pub result: &'a str,
+    /// Whether it is known to have changed nothing.
+    pub is_refused: bool,
     /// Its reply.
     pub reply: TracedMessage<'a>,
 }
@@ -108,10 +110,10 @@ impl<'a> TracedCall<'a> {
                         given_up: None,
                     });
                 }
-                (CallStage::Executed, Some(reply), Some(call)) => {
+                (CallStage::Executed { is_refused }, Some(reply), Some(call)) => {
                     by_sending.insert(reply.sent.number, call);
                     calls[call].execution =
-                        Some(Execution { end: event, result: &note.text, reply });
+                        Some(Execution { end: event, result: &note.text, is_refused, reply });
                 }
                 (CallStage::TimedOut | CallStage::Dropped, _, Some(call)) => {
                     calls[call].given_up = Some((event, stage));

@@ -208,7 +208,7 @@ impl Words<'_> {
         match kind {
             NoteKind::Log => format!("writes: {text}"),
             NoteKind::Call(_, CallStage::Sent { .. }) => format!("calls `{text}`"),
-            NoteKind::Call(id, CallStage::Executed) => {
+            NoteKind::Call(id, CallStage::Executed { .. }) => {
                 format!("answers a call of {}: {text}", self.node(id.caller))
             }
             NoteKind::Call(_, CallStage::TimedOut) => format!("gets a timeout for `{text}`"),

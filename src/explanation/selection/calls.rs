@@ -112,7 +112,7 @@ impl<'a> Selection<'a> {
         }
 
         let mut changes = all.clone();
-        changes.retain(|call| !call.is_read && call.execution.is_some());
+        changes.retain(|call| !call.is_read && call.execution.is_some_and(|it| !it.is_refused));
 
         // A reply that leads to a response belongs to a handler, and not to a background task.
         let socket_turns: SortedSet<u64> = (self.index.notes().iter())

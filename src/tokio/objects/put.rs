@@ -41,7 +41,9 @@ impl<T: ObjectStore> Remote<T> {
 
         if options.mode == PutMode::Create && hits(PutError::Conflict) {
             let write = |(): &(), text: &mut dyn fmt::Write| text.write_str("409 Conflict");
-            self.call_shown_by(label, async |_| (), write).await.map_err(timeout_error)?;
+            self.call_shown_by(label, async |_| (), write, |()| true)
+                .await
+                .map_err(timeout_error)?;
             let source = "a conflicting operation is in progress".into();
             return Err(Error::AlreadyExists { path: path.to_string(), source });
         }

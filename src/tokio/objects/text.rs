@@ -14,7 +14,7 @@ use crate::objects::Object;
 use crate::objects::upload::Parts;
 
 /// A longer content is shown by its size.
-const CONTENT_BYTES_MAX: usize = 60;
+const CONTENT_BYTES_MAX: usize = 100;
 /// A longer listing is shown by its size and its last name.
 const NAMES_MAX: usize = 3;
 

@@ -22,7 +22,7 @@ const ROWS: [(&str, &str, u64, u64); 9] = [
     ("clients pause 5 ms", "pause-5", 3, 10_000),
     ("clients pause 20 ms", "pause-20", 3, 20_000),
     ("clients pause 50 ms", "pause-50", 3, 20_000),
-    ("clients pause 50 ms, 100 nodes", "100-nodes", 1, 1_000),
+    ("clients pause 50 ms, 100 nodes", "100-nodes", 3, 1_000),
     ("openraft, 5 nodes", "openraft", 3, 20_000),
 ];
 
@@ -44,9 +44,14 @@ pub fn print() {
         let mut least = [f64::INFINITY; 4];
         for _ in 0..REPETITIONS {
             for (least, (program, simulator)) in least.iter_mut().zip(columns).skip(first) {
-                let mut command = Command::new(program);
-                command.args(simulator).args([shape, &seeds.to_string(), &millis.to_string()]);
-                *least = least.min(micros_per_operation(&mut command));
+                let [(_, start), (operations, all)] = [0, seeds].map(|seeds| {
+                    let mut command = Command::new(program);
+                    command.args(simulator).args([shape, &seeds.to_string(), &millis.to_string()]);
+                    operations_and_micros(&mut command)
+                });
+                assert!(operations > 30, "{title}: only {operations} operations were done");
+                // Without any seed, a program only starts and warms up.
+                *least = least.min((all - start) as f64 / operations as f64);
             }
         }
 
@@ -54,8 +59,8 @@ pub fn print() {
         let [madsim, turmoil, elara, checked] = least.map(time);
         let [.., ratio, checked_ratio] = least.map(|time| time / least[1]);
         println!(
-            "| {title} | {madsim} | {turmoil} | {elara} | {ratio:.2} | {checked} | \
-             {checked_ratio:.2} |"
+            "| {title} | {madsim} | {turmoil} | {elara} | {ratio:.3} | {checked} | \
+             {checked_ratio:.3} |"
         );
     }
 }
@@ -72,8 +77,8 @@ fn build_madsim(this: &Path) -> PathBuf {
     target.join("release/on-madsim")
 }
 
-/// Runs a command that prints the number of its operations.
-fn micros_per_operation(command: &mut Command) -> f64 {
+/// Runs a command that prints the number of its operations. Returns that, and its processor time.
+fn operations_and_micros(command: &mut Command) -> (u64, i64) {
     let used = || {
         let usage = getrusage(UsageWho::RUSAGE_CHILDREN).expect("the argument is valid");
         (usage.user_time() + usage.system_time()).num_microseconds()
@@ -82,7 +87,6 @@ fn micros_per_operation(command: &mut Command) -> f64 {
     let output = command.stderr(Stdio::inherit()).output().expect("the program starts");
     assert!(output.status.success(), "{command:?} has failed");
 
-    let operations: u64 = String::from_utf8_lossy(&output.stdout).trim().parse().expect("a count");
-    assert!(operations > 30, "{command:?} has done only {operations} operations");
-    (used() - before) as f64 / operations as f64
+    let operations = String::from_utf8_lossy(&output.stdout).trim().parse().expect("a count");
+    (operations, used() - before)
 }
