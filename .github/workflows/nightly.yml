@@ -19,7 +19,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        job: [properties, protocols, mutants, real-bugs, async, object-stores, kernel, storage, crash-tests, servers, findings, benchmark, docs, release]
+        job: [properties, protocols, mutants, real-bugs, async, libraries, object-stores, kernel, storage, crash-tests, servers, findings, benchmark, docs, release]
     runs-on: ubuntu-24.04
     container:
       # The same image as in ci.yml. The instruction counts depend on the Rust version too.

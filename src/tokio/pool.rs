@@ -142,7 +142,7 @@ impl Process {
             wait.has_timed_out.store(is_due, Ordering::Relaxed);
             is_due || wait.is_woken()
         };
-        let mut ready = Vec::from_iter(self.pool().suspended.extract_if(.., is_ready));
+        let mut ready: Vec<_> = self.pool().suspended.extract_if(.., is_ready).collect();
         if ready.len() > 1 && !self.host.config.has_fifo_tasks() {
             Machine::current(|machine| machine.random().shuffle(&mut ready));
         }

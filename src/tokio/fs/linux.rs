@@ -77,7 +77,6 @@ impl File {
     }
 
     /// As [`tokio::fs::File::try_into_std`].
-    #[expect(clippy::result_large_err, reason = "that of tokio has this type")]
     pub fn try_into_std(self) -> Result<std::fs::File, Self> {
         match self.0 {
             Either::Real(file) => file.try_into_std().map_err(|file| Self(Either::Real(file))),

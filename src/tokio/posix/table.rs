@@ -151,12 +151,11 @@ pub(super) fn unpark(process: &Process, fd: Fd) {
 pub(super) fn poll(interests: &[(Fd, u32)], timeout: Option<Duration>) -> Result<Vec<u32>> {
     let objects = interests.iter().map(|&(fd, asked)| Ok((get(fd)?, asked)));
     let objects = objects.collect::<Result<Vec<_>>>()?;
-    let events = || {
-        Vec::from_iter(objects.iter().map(|(object, asked)| match object {
-            Object::Socket(socket) => socket.events() & (asked | ALWAYS),
-            Object::File(_) => asked & (libc::EPOLLIN | libc::EPOLLOUT) as u32,
-        }))
+    let events_of = |(object, asked): &(Object, u32)| match object {
+        Object::Socket(socket) => socket.events() & (asked | ALWAYS),
+        Object::File(_) => asked & (libc::EPOLLIN | libc::EPOLLOUT) as u32,
     };
+    let events = || objects.iter().map(events_of).collect::<Vec<_>>();
 
     let has_events = || events().iter().any(|&events| events != 0);
     if timeout != Some(Duration::ZERO) && !has_events() {

@@ -105,7 +105,7 @@ fn the_order_of_blocking_work_depends_only_on_the_seed() {
         Ok(())
     });
 
-    let orders = || Vec::from_iter((1..=60).map(|seed| run(&cluster, seed).coverage));
+    let orders = || (1..=60).map(|seed| run(&cluster, seed).coverage).collect::<Vec<_>>();
     let first = orders();
     assert_eq!(first, orders());
     assert_eq!(BTreeSet::from_iter(first).len(), 6);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use elara::run::RunReport;
 use elara_tokio::net::{TcpListener, TcpStream};
 use elara_tokio::{Cluster, Result, service};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -33,7 +34,7 @@ fn a_parser_that_takes_one_read_for_one_message_fails_within_32_seeds() {
             if count == size { Ok(()) } else { Err("the message is short".into()) }
         });
         for first in [1, 1_000, 123_456_789] {
-            let failure = (first..first + 32).map(|seed| run(&naive, seed)).find(|run| run.fails());
+            let failure = (first..first + 32).map(|seed| run(&naive, seed)).find(RunReport::fails);
             let failure = failure.unwrap_or_else(|| panic!("{size} bytes pass from seed {first}"));
             assert!(failure.violations[0].message.contains("the message is short"), "{failure}");
         }

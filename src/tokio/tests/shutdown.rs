@@ -10,7 +10,7 @@ use crate::common::{MILLISECOND, SECOND, expect_failure, run};
 const STOP: &str = r#"{"at": "1s", "stop": "n1", "grace": "2s"}"#;
 
 fn stopped(start: impl AsyncFn(HostContext) -> Result + Send + Sync + 'static) -> Cluster {
-    service(start).nodes(1).set("nemesis=[]").set("duration=5s").set(&format!("faults=[{STOP}]"))
+    service(start).nodes(1).set("nemesis=[]").set("duration=5s").set(format!("faults=[{STOP}]"))
 }
 
 /// Counts each tenth of a second after the signal, for as long as the process runs.
@@ -25,6 +25,14 @@ async fn count_after_signal() {
 fn tenths(run: &RunReport) -> u64 {
     assert!(!run.fails(), "{run}");
     run.coverage.get("tenth").copied().unwrap_or(0)
+}
+
+/// Its only task goes on after the signal.
+fn lingering() -> Cluster {
+    stopped(async |_| {
+        tokio::spawn(count_after_signal());
+        Ok(())
+    })
 }
 
 #[test]
@@ -57,15 +65,13 @@ fn the_process_ends_when_its_service_returns_or_exits_and_else_after_the_grace()
     });
     assert_eq!(tenths(&run(&exits, 1)), 3);
 
-    let lingers = stopped(async |_| Ok(drop(tokio::spawn(count_after_signal()))));
-    assert!((19..=20).contains(&tenths(&run(&lingers, 1))));
+    assert!((19..=20).contains(&tenths(&run(&lingering(), 1))));
 }
 
 #[test]
 fn a_paused_process_gets_the_signal_when_it_resumes() {
     let pause = r#"{"at": "500ms", "for": "2s", "pause": "n1"}"#;
-    let cluster = stopped(async |_| Ok(drop(tokio::spawn(count_after_signal()))));
-    let run = run(&cluster.set(&format!("faults=[{pause}, {STOP}]")), 1);
+    let run = run(&lingering().set(format!("faults=[{pause}, {STOP}]")), 1);
     assert!((4..=5).contains(&tenths(&run)), "{}", tenths(&run));
 }
 

@@ -124,8 +124,11 @@ fn a_file_that_passes_to_another_host_is_named() {
 fn a_task_that_another_host_wakes_is_named() {
     let pool = Arc::new(tokio::sync::Notify::new());
     let shared = Arc::clone(&pool);
-    let cluster = service(async move |_| Ok(pool.notified().await)).nodes(1);
-    let cluster = cluster.script("script", async move |_| {
+    let cluster = service(async move |_| {
+        pool.notified().await;
+        Ok(())
+    });
+    let cluster = cluster.nodes(1).script("script", async move |_| {
         sleep(SECOND).await;
         shared.notify_waiters();
         Ok(())
@@ -143,9 +146,9 @@ fn a_call_that_is_not_served_is_named_with_its_caller() {
 
     let link = scripted(async |_| Ok(tokio::task::spawn_blocking(link_current).await?));
     expect_failure(&link, &["calls `symlink`", "`Cluster::traced`", "link_current`"]);
-    let unix = scripted(async |_| Ok(drop(tokio::net::UnixListener::bind("socket")?)));
+    let unix = scripted(async |_| Ok(tokio::net::UnixListener::bind("socket").map(drop)?));
     expect_failure(&unix, &["calls `socket(AF_UNIX)`"]);
-    let pair = scripted(async |_| Ok(drop(tokio::net::UnixStream::pair()?)));
+    let pair = scripted(async |_| Ok(tokio::net::UnixStream::pair().map(drop)?));
     expect_failure(&pair, &["calls `socketpair`"]);
 }
 

@@ -16,7 +16,6 @@ use std::{fs, thread};
 
 use elara::prelude::*;
 use elara::run::{RunOptions, run_on};
-use elara_sandbox::{Runtime, confined};
 use rand::TryRng;
 use rand::rngs::SysRng;
 use support::{failure_alone, failure_of};
@@ -158,22 +157,6 @@ fn so_does_a_destructor_or_an_invariant() {
         move |_| size_of_val(&worker) as u64
     });
     cluster.always("waits", |_| time_out()).set("nemesis=[]").expect_ok(1..=2);
-}
-
-#[test]
-fn an_idle_runtime_that_sleeps_in_parking_lot_returns_at_once_and_no_time_passes() {
-    let sleep = |_: &mut Machine<'_>| {
-        let start = Instant::now();
-        let lock = parking_lot::Mutex::new(());
-        let idle = Runtime { is_parking: || true, end_turn: |_| () };
-        let (result, _) =
-            confined(idle, || parking_lot::Condvar::new().wait_for(&mut lock.lock(), TICK));
-
-        assert!(result.timed_out());
-        assert_eq!(start.elapsed(), Duration::ZERO);
-        0
-    };
-    tickers(move || sleep).expect_ok(1..=1);
 }
 
 #[test]

@@ -268,7 +268,7 @@ pub async fn errors_of_files_have_their_numbers(folder: &Path) -> Result<()> {
 
 pub async fn a_file_has_a_mode_a_time_and_a_descriptor(folder: &Path) -> Result<()> {
     let path = folder.join("key");
-    File::options().write(true).create(true).mode(0o600).open(&path).await?;
+    File::options().write(true).create_new(true).mode(0o600).open(&path).await?;
     let mut file = File::options().append(true).open(&path).await?;
     assert_eq!(file.metadata().await?.permissions().mode() & 0o777, 0o600);
     file.set_permissions(PermissionsExt::from_mode(0o640)).await?;
