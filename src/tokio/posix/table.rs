@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use elara_sandbox::Escape;
 use elara_sandbox::posix::{Fd, new_descriptor, new_runtime_descriptor, refuse};
+use tokio::runtime::Handle;
 
 use super::socket::{Socket, block_on};
 use super::{os_error, process, unserved};
@@ -143,6 +144,14 @@ pub(super) fn unpark(process: &Process, fd: Fd) {
         table.is_unparked = true;
     } else if !process.has_exited() && !crate::process::may_wake_others() {
         _ = refuse(Escape::ForeignTask);
+    }
+}
+
+/// Notes the tasks that this thread of the pool has woken, before it waits. Since version 1.55,
+/// tokio writes to its eventfd only while the runtime is parked, which it is not between two turns.
+pub(super) fn note_woken_tasks(process: &Process) {
+    if Handle::try_current().is_ok_and(|runtime| runtime.metrics().global_queue_depth() > 0) {
+        process.table().is_unparked = true;
     }
 }
 
