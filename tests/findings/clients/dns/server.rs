@@ -1,4 +1,4 @@
-//! A name server on UDP and TCP. The address of `hostN.test.` is the number N. Source: RFC 1035.
+//! A name server on UDP and TCP. The address of `hostN.test.` is the number N.
 
 use std::io;
 use std::net::Ipv4Addr;

@@ -9,9 +9,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::async_nats::connection::State;
 use super::async_nats::{Client, ConnectOptions};
-use crate::nats::server::{Server, trusting_client};
+use crate::nats::server::{Server, certificate};
 use crate::{FAULTS, SLACK};
 
+const ROOTS: &str = "roots.pem";
 const TIMEOUT: Duration = Duration::from_secs(1);
 const PING_INTERVAL: Duration = Duration::from_millis(300);
 
@@ -19,13 +20,17 @@ fn cluster(
     script: impl AsyncFn(ScriptContext<Server>) -> elara_tokio::Result + Send + Sync + 'static,
 ) -> Cluster<Server> {
     let server = elara_tokio::service(async |_| Server::start().await).nodes(1);
-    server.script("client", script).set("nemesis=swarm")
+    let client = async move |sim| {
+        std::fs::write(ROOTS, certificate())?;
+        script(sim).await
+    };
+    server.script("client", client).set("nemesis=swarm")
 }
 
 fn options() -> ConnectOptions {
     ConnectOptions::new()
         .require_tls(true)
-        .tls_client_config(trusting_client())
+        .add_root_certificates(ROOTS.into())
         .connection_timeout(TIMEOUT)
         .ping_interval(PING_INTERVAL)
 }

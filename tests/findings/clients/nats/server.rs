@@ -1,5 +1,5 @@
 //! A NATS server with TLS, on which somebody publishes to every subject ten times a second.
-//! Source: the NATS client protocol, <https://docs.nats.io/reference/reference-protocols>.
+//! It has only the commands of the client protocol that the tests need.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,14 +8,13 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rcgen::{CertificateParams, KeyPair};
+use rcgen::{Certificate, CertificateParams, KeyPair};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::crypto::ring::default_provider;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
 const INFO: &str = "INFO {\"proto\":1,\"max_payload\":1048576,\"tls_required\":true}\r\n";
 const TICK: Duration = Duration::from_millis(100);
@@ -26,10 +25,7 @@ pub struct Server(Rc<RefCell<Vec<Weak<RefCell<Session>>>>>);
 
 impl Server {
     pub async fn start() -> elara_tokio::Result<Self> {
-        let (certificate, key) = identity();
-        let config = ServerConfig::builder_with_provider(default_provider().into());
-let config = config.with_safe_default_protocol_versions()?.with_no_client_auth();
-        let tls = TlsAcceptor::from(Arc::new(config.with_single_cert(vec![certificate], key)?));
+        let tls = acceptor()?;
         let listener = TcpListener::bind("0.0.0.0:4222").await?;
 
         let server = Self::default();
@@ -52,24 +48,33 @@ let config = config.with_safe_default_protocol_versions()?.with_no_client_auth()
     }
 }
 
-/// The settings of a client that trusts the server.
-pub fn trusting_client() -> ClientConfig {
-    let mut roots = RootCertStore::empty();
-    roots.add(identity().0).expect("the certificate is valid");
-    ClientConfig::builder_with_provider(default_provider().into()).with_safe_default_protocol_versions().expect("ring supports them").with_root_certificates(roots).with_no_client_auth()
+#[allow(deprecated, reason = "ring builds far sooner than the provider that rustls prefers")]
+fn acceptor() -> elara_tokio::Result<TlsAcceptor> {
+    let (certificate, key) = identity();
+    let config = ServerConfig::builder().with_no_client_auth();
+    Ok(Arc::new(config.with_single_cert(vec![certificate.into()], key)?).into())
+}
+
+/// The server's certificate, in the PEM format.
+pub fn certificate() -> String {
+    identity().0.pem()
 }
 
 /// A certificate for n1, and its key of 32 zeros. Ed25519 signs without random numbers, so each
 /// host makes the same certificate.
-fn identity() -> (CertificateDer<'static>, PrivateKeyDer<'static>) {
+fn identity() -> (Certificate, PrivateKeyDer<'static>) {
     const PKCS8_HEADER: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
     let key = PrivateKeyDer::Pkcs8([PKCS8_HEADER, &[0; 32]].concat().into());
     let pair = KeyPair::try_from(&key).expect("any 32 bytes are a key");
     let names = CertificateParams::new(["n1".to_owned()]).expect("the name is valid");
-    (names.self_signed(&pair).expect("the key can sign").into(), key)
+    (names.self_signed(&pair).expect("the key can sign"), key)
 }
 
-async fn serve(mut stream: TcpStream, tls: TlsAcceptor, state: Rc<RefCell<Session>>) -> io::Result<()> {
+async fn serve(
+    mut stream: TcpStream,
+    tls: TlsAcceptor,
+    state: Rc<RefCell<Session>>,
+) -> io::Result<()> {
     stream.write_all(INFO.as_bytes()).await?;
     let mut lines = BufReader::new(tls.accept(stream).await?).lines();
     let mut ticks = interval(TICK);
