@@ -53,5 +53,6 @@ fn the_newest_release_notices_a_silent_server() {
 
 #[test]
 fn runs_repeat() {
-    crate::repeated::expect_the_same_run_elsewhere(newest::properties::a_silent_server_is_noticed());
+    let cluster = newest::properties::a_silent_server_is_noticed();
+    crate::repeated::expect_the_same_run_elsewhere(cluster);
 }
