@@ -38,8 +38,6 @@ pub enum Escape {
     RealDescriptor,
     /// It uses a simulated descriptor that is not its own.
     ForeignDescriptor,
-    /// It wakes a task of another runtime.
-    ForeignTask,
 }
 
 /// A predicate, such as `starts a thread`.
@@ -58,7 +56,6 @@ impl fmt::Display for Escape {
             Self::ForeignDescriptor => {
                 f.write_str("uses a socket or a file that another host or run has opened")
             }
-            Self::ForeignTask => f.write_str("wakes a task of another host or run"),
         }
     }
 }

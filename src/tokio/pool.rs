@@ -154,7 +154,7 @@ impl Process {
         has_ready
     }
 
-    /// Whether the threads that have just run have woken a task or each other.
+    /// Whether the threads that have just run have woken the runtime or each other.
     pub fn has_work_left(&self) -> bool {
         self.table().is_unparked || self.pool().has_ready() || self.network().has_events()
     }

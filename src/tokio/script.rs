@@ -102,7 +102,7 @@ impl<S: 'static> ScriptContext<S> {
 
         let state = STATES.with_borrow(|states| states.get(&node).cloned())?;
         let state = state.get()?.downcast_ref().expect("all nodes run the service");
-        Some(crate::process::waking_others(|| look(state)))
+        Some(crate::runtime::waking_others(|| look(state)))
     }
 
     /// Loses all packets between two groups of hosts, also those in flight.

@@ -159,6 +159,11 @@ probes! {
         std::fs::write("probe", "x")?;
         assert_eq!(std::fs::read("probe")?, b"x");
     }
+    tempfile_persist {
+        tempfile::NamedTempFile::new_in(".")?.persist("one")?;
+        tempfile::NamedTempFile::new_in(".")?.persist_noclobber("two")?;
+        assert!(std::fs::exists("one")? && std::fs::exists("two")?);
+    }
     tokio_spawn_blocking {
         assert_eq!(tokio::task::spawn_blocking(|| 7).await?, 7);
     }
@@ -191,7 +196,7 @@ fn a_thread_works_traced() {
 }
 
 #[test]
-#[should_panic(expected = "of another host or run")]
+#[should_panic(expected = "of another host")]
 fn two_hosts_cannot_use_one_static_client() {
     static CLIENT: LazyLock<reqwest::Client> =
         LazyLock::new(|| reqwest::Client::builder().no_proxy().build().unwrap());

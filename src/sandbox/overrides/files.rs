@@ -19,6 +19,11 @@ use crate::{Escape, in_turn};
 /// The size of a block, as on ext4.
 const BLOCK_BYTES: u32 = 4_096;
 
+unsafe extern "C" {
+    /// glibc's `realpath` into new memory.
+    fn canonicalize_file_name(path: *const c_char) -> *mut c_char;
+}
+
 // SAFETY, for each block in this list that has no comment: it passes on the caller's pointers to a
 // function that requires of them what the manual page does.
 overrides! {
@@ -106,9 +111,11 @@ overrides! {
     }
 
     fn realpath(path: *const c_char, resolved: *mut c_char) -> *mut c_char {
-        unsafe { location(AT_FDCWD, path) }.map(|(posix, at)| {
+        let served = unsafe { location(AT_FDCWD, path) }.map(|(posix, at)| {
             pointer_or_null(posix.realpath(at).and_then(|path| unsafe { to_c(&path, resolved) }))
-        })
+        });
+        // `dlsym` may find the oldest version of `realpath`, which rejects a null buffer.
+        served.or_else(|| resolved.is_null().then(|| unsafe { canonicalize_file_name(path) }))
     }
 
     fn chmod(path: *const c_char, mode: c_uint) -> c_int {
@@ -116,7 +123,11 @@ overrides! {
     }
 
     fn fchmod(fd: c_int, mode: c_uint) -> c_int {
-        serve(fd, |posix| posix.chmod(open_file(fd), mode))
+        serve(fd, |posix| posix.chmod(open_file(fd), mode)).or_else(deny_change)
+    }
+
+    fn fchmodat(directory: c_int, path: *const c_char, mode: c_uint, flags: c_int) -> c_int {
+        unsafe { change(directory, path, |posix, at| posix.chmod(at, mode)) }
     }
 
     fn futimens(fd: c_int, times: *const [timespec; 2]) -> c_int {
@@ -131,10 +142,20 @@ overrides! {
                 posix.set_modified(open_file(fd), Some(time))
             }
         })
+        .or_else(deny_change)
     }
 
     fn mkdir(path: *const c_char, mode: c_uint) -> c_int {
         unsafe { change(AT_FDCWD, path, |posix, at| posix.mkdir(at, mode)) }
+    }
+
+    fn mkdirat(directory: c_int, path: *const c_char, mode: c_uint) -> c_int {
+        unsafe { change(directory, path, |posix, at| posix.mkdir(at, mode)) }
+    }
+
+    fn chdir(path: *const c_char) -> c_int {
+        // The real call would move the whole test program.
+        posix().map(|_| returned::<(), _>(Err(unserved("chdir"))))
     }
 
     fn rmdir(path: *const c_char) -> c_int {
@@ -154,20 +175,35 @@ overrides! {
     }
 
     fn rename(from: *const c_char, to: *const c_char) -> c_int {
-        unsafe {
-            on_path(AT_FDCWD, to, libc::O_WRONLY, |posix, to| {
-                posix.rename(location(AT_FDCWD, from).ok_or(ErrorKind::CrossesDevices)?.1, to)
-            })
-        }
+        unsafe { on_two_paths((AT_FDCWD, from), (AT_FDCWD, to), Posix::rename) }
+    }
+
+    fn renameat(
+        from_directory: c_int, from: *const c_char, to_directory: c_int, to: *const c_char
+    ) -> c_int {
+        unsafe { on_two_paths((from_directory, from), (to_directory, to), Posix::rename) }
+    }
+
+    fn link(from: *const c_char, to: *const c_char) -> c_int {
+        unsafe { on_two_paths((AT_FDCWD, from), (AT_FDCWD, to), Posix::link) }
     }
 
     fn linkat(
         from_directory: c_int, from: *const c_char, to_directory: c_int, to: *const c_char,
         flags: c_int
     ) -> c_int {
+        unsafe { on_two_paths((from_directory, from), (to_directory, to), Posix::link) }
+    }
+
+    // A file system need not support its flags, so libraries then link and unlink the file.
+    fn renameat2(
+        from_directory: c_int, from: *const c_char, to_directory: c_int, to: *const c_char,
+        flags: c_uint
+    ) -> c_int {
         unsafe {
-            on_path(to_directory, to, libc::O_WRONLY, |posix, to| {
-                posix.link(location(from_directory, from).ok_or(ErrorKind::CrossesDevices)?.1, to)
+            on_two_paths((from_directory, from), (to_directory, to), |posix, from, to| match flags {
+                0 => posix.rename(from, to),
+                _ => Err(ErrorKind::InvalidInput.into()),
             })
         }
     }
@@ -176,12 +212,26 @@ overrides! {
         unsafe { change(AT_FDCWD, path, |_, _| Err(unserved("symlink"))) }
     }
 
+    fn symlinkat(target: *const c_char, directory: c_int, path: *const c_char) -> c_int {
+        unsafe { change(directory, path, |_, _| Err(unserved("symlinkat"))) }
+    }
+
+    fn utimensat(
+        directory: c_int, path: *const c_char, times: *const c_void, flags: c_int
+    ) -> c_int {
+        unsafe { change(directory, path, |_, _| Err(unserved("utimensat"))) }
+    }
+
+    fn mkdtemp(path: *const c_char) -> *mut c_char {
+        unsafe { change(AT_FDCWD, path, |_, _| Err(unserved("mkdtemp"))) }.map(|_| ptr::null_mut())
+    }
+
     fn fopen(path: *const c_char, mode: *const c_char) -> *mut c_void {
-        unsafe { open_stream(path) }
+        unsafe { open_stream(path, mode) }
     }
 
     fn fopen64(path: *const c_char, mode: *const c_char) -> *mut c_void {
-        unsafe { open_stream(path) }
+        unsafe { open_stream(path, mode) }
     }
 
     fn opendir(path: *const c_char) -> *mut Directory {
@@ -237,14 +287,31 @@ unserved_on_directories!(readdir_r readdir64_r rewinddir seekdir telldir);
 macro_rules! unserved_changes {
     ($($name:ident)*) => {overrides! {
         extern "C";
-        $(fn $name(path: *const c_char, x1: c_long, x2: c_long) -> c_int {
+        $(fn $name(path: *const c_char, x1: c_long, x2: c_long, x3: c_long, x4: c_long) -> c_int {
             // SAFETY: the caller provides a path.
             unsafe { change(AT_FDCWD, path, |_, _| Err(unserved(stringify!($name)))) }
         })*
     }};
 }
 
-unserved_changes!(chown creat creat64 lchown mkfifo mkstemp mkstemp64 remove truncate truncate64);
+unserved_changes! {
+    chown creat creat64 lchown lutimes mkfifo mkostemp mkostemp64 mkstemp mkstemp64 remove
+    removexattr setxattr truncate truncate64 utime utimes
+}
+
+/// Defines calls that ask for the free space at a path. The simulated disk does not say.
+macro_rules! unserved_queries {
+    ($($name:ident)*) => {overrides! {
+        extern "C";
+        $(fn $name(path: *const c_char, found: *mut c_void) -> c_int {
+            // SAFETY: the caller provides a path.
+            let simulated = unsafe { location(AT_FDCWD, path) };
+            simulated.map(|_| returned::<(), _>(Err(unserved(stringify!($name)))))
+        })*
+    }};
+}
+
+unserved_queries!(statfs statfs64 statvfs statvfs64);
 
 /// Defines the `stat` of C. Before version 2.33, glibc has none of these symbols, so they end in
 /// the system call.
@@ -436,6 +503,24 @@ unsafe fn on_path<T: Returned>(
     }
 }
 
+/// Serves a call that gives a file another name. Each path comes with its directory.
+///
+/// # Safety
+/// Each path must be null, or end with a zero.
+unsafe fn on_two_paths(
+    from: (Fd, *const c_char),
+    to: (Fd, *const c_char),
+    call: impl FnOnce(&'static dyn Posix, Location<'_>, Location<'_>) -> io::Result<()>,
+) -> Option<c_int> {
+    // SAFETY: the caller says so.
+    unsafe {
+        on_path(to.0, to.1, libc::O_WRONLY, |_, to| {
+            let (posix, from) = location(from.0, from.1).ok_or(ErrorKind::CrossesDevices)?;
+            call(posix, from, to)
+        })
+    }
+}
+
 /// Serves a change of a path on the simulated disk, and denies that of a real one.
 ///
 /// # Safety
@@ -457,13 +542,19 @@ unsafe fn open_at(directory: Fd, path: *const c_char, flags: c_int, mode: c_uint
     unsafe { on_path(directory, path, flags, |posix, at| posix.open(at, flags, mode)) }
 }
 
-/// Refuses a stream of C on the simulated disk. Its reads and writes would not reach our overrides.
+/// Refuses a stream of C on the simulated disk, because its reads and writes would not reach our
+/// overrides. Denies one that changes a real file.
 ///
 /// # Safety
-/// `path` must be null, or end with a zero.
-unsafe fn open_stream(path: *const c_char) -> Option<*mut c_void> {
+/// `path` must be null, or end with a zero. `mode` must end with one.
+unsafe fn open_stream(path: *const c_char, mode: *const c_char) -> Option<*mut c_void> {
     // SAFETY: the caller says so.
-    unsafe { location(AT_FDCWD, path) }.map(|_| pointer_or_null(Err(unserved("fopen"))))
+    let (simulated, mode) = unsafe { (location(AT_FDCWD, path), CStr::from_ptr(mode).to_bytes()) };
+    if simulated.is_some() {
+        return Some(pointer_or_null(Err(unserved("fopen"))));
+    }
+    let changes = !mode.starts_with(b"r") || mode.contains(&b'+');
+    if changes { deny_change().map(|_| ptr::null_mut()) } else { None }
 }
 
 /// Fails a node's call that may not open this real file; `None` if it may, or outside a node.

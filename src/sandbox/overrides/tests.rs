@@ -6,7 +6,7 @@ use std::time::UNIX_EPOCH;
 use elara_base::node::turn;
 use elara_base::primitives::ids::NodeId;
 
-use crate::Sandbox;
+use crate::{Escape, Runtime, Sandbox, confined};
 
 fn in_node<T: Send>(seed: u64, code: impl FnOnce() -> T + Send) -> T {
     let sandbox = Sandbox { seed, node_names: &[], fixtures: &[], last_words: &String::new };
@@ -56,5 +56,32 @@ fn the_random_bytes_of_c_depend_only_on_the_seed() {
         assert_eq!(in_node(1, draw), in_node(1, draw));
         assert_ne!(in_node(1, draw), in_node(2, draw));
         assert_ne!(draw(), draw());
+    }
+}
+
+#[test]
+fn confined_code_changes_no_real_file() {
+    // The folder does not exist, so a call that went ahead would have no effect either.
+    const PATH: *const libc::c_char = c"/elara-missing/file".as_ptr();
+    const HERE: libc::c_int = libc::AT_FDCWD;
+
+    // SAFETY: each text ends with a zero, and the times may be null.
+    let calls: [fn(); 9] = unsafe {
+        [
+            || _ = libc::fchmodat(HERE, PATH, 0, 0),
+            || _ = libc::fopen(PATH, c"r+".as_ptr()),
+            || _ = libc::fopen(PATH, c"w".as_ptr()),
+            || _ = libc::link(PATH, PATH),
+            || _ = libc::mkdirat(HERE, PATH, 0),
+            || _ = libc::renameat(HERE, PATH, HERE, PATH),
+            || _ = libc::symlinkat(PATH, HERE, PATH),
+            || _ = libc::utimensat(HERE, PATH, ptr::null(), 0),
+            || _ = libc::utimes(PATH, ptr::null()),
+        ]
+    };
+    for (index, call) in calls.into_iter().enumerate() {
+        let runtime = || Runtime { end_turn: |_| (), posix: None };
+        let escape = in_node(1, || confined(runtime(), call).1.escape.map(|site| site.escape));
+        assert_eq!(escape, Some(Escape::FileChange), "call {index}");
     }
 }

@@ -20,6 +20,9 @@ use crate::{Escape, Run, end_process, in_turn, on_run};
 const LOCKED_OUT: &str = "waits for a lock that a node's blocking work may hold; read that state \
     in `Cluster::view`, or use `try_lock`";
 
+const NO_THREAD: &str = "cannot start a thread for blocking work; such work keeps its thread for \
+    good if it never returns, so let it end when a channel closes, or use `Cluster::traced`";
+
 /// How long a thread waits at a time for another run to release a lock.
 const RETRY_PERIOD: Duration = Duration::from_micros(50);
 
@@ -44,10 +47,9 @@ overrides! {
                 let launch = Launch { prologue, start, argument };
                 // SAFETY: these are the caller's arguments.
                 let started = unsafe { Thread::start(thread, attributes, launch) };
-                Some(started.map_or_else(|code| code, |thread| {
-                    posix.adopt(thread);
-                    0
-                }))
+                // tokio would queue the work in silence, so the run would depend on earlier ones.
+                posix.adopt(started.unwrap_or_else(|_| end_process(NO_THREAD)));
+                Some(0)
             }
             None => refuses(Escape::Thread).then_some(libc::EPERM),
         }

@@ -75,6 +75,7 @@ impl File {
         match &self.0 {
             Either::Real(file) => Ok(Metadata::of_real(&file.metadata().await?)),
             Either::Simulated(handle) => {
+                handle.wait_for_write().await?;
                 let file = std::sync::Arc::clone(&handle.file);
                 let process = &handle.file.process;
                 process.submit(move |disk| file.with_target(disk, Metadata::on_disk)).await

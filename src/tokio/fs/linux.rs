@@ -90,7 +90,7 @@ impl File {
         match &self.0 {
             Either::Real(file) => file.metadata().await,
             Either::Simulated(handle) => {
-                handle.file.process.submit(|_| Ok(())).await?;
+                handle.wait_for_write().await?;
                 handle.as_std().metadata()
             }
         }

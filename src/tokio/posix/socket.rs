@@ -16,7 +16,7 @@ use tokio::io::ReadBuf;
 use super::options::{
     Name, ONLY_IPV6, Options, RECEIVE_BYTES, RECEIVE_TIMEOUT, REUSES_PORT, SEND_TIMEOUT,
 };
-use super::{os_error, process, unserved, wait_for};
+use super::{os_error, process, unserved};
 use crate::network::Readiness;
 use crate::network::tcp::{SimulatedListener, SimulatedStream};
 use crate::network::udp::SimulatedUdp;
@@ -53,7 +53,7 @@ pub(super) fn block_on<T>(future: impl Future<Output = T>, timeout: Option<Durat
     if !is_pool_thread() {
         return Err(refuse(Escape::Wait));
     }
-    Ok(wait_for(future, timeout).ok_or(ErrorKind::WouldBlock)?)
+    Ok(process().block_on(future, timeout).ok_or(ErrorKind::WouldBlock)?)
 }
 
 impl Socket {

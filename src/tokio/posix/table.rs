@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use elara_sandbox::Escape;
 use elara_sandbox::posix::{Fd, new_descriptor, new_runtime_descriptor, refuse};
-use tokio::runtime::Handle;
 
 use super::socket::{Socket, block_on};
 use super::{os_error, process, unserved};
@@ -136,23 +135,10 @@ pub(super) fn take_events(
     std::mem::take(&mut table.is_unparked) || reported > 0
 }
 
-/// Notes a write to the eventfd of a runtime. If that is another one, two hosts share a channel, a
-/// lock or a pool of connections, and the other host would never run the task.
+/// Notes a write to the eventfd of a runtime, such as for a timer that blocking work has set.
 pub(super) fn unpark(process: &Process, fd: Fd) {
     let mut table = process.table();
-    if table.of_runtime.contains(&fd) {
-        table.is_unparked = true;
-    } else if !process.has_exited() && !crate::process::may_wake_others() {
-        _ = refuse(Escape::ForeignTask);
-    }
-}
-
-/// Notes the tasks that this thread of the pool has woken, before it waits. Since version 1.55,
-/// tokio writes to its eventfd only while the runtime is parked, which it is not between two turns.
-pub(super) fn note_woken_tasks(process: &Process) {
-    if Handle::try_current().is_ok_and(|runtime| runtime.metrics().global_queue_depth() > 0) {
-        process.table().is_unparked = true;
-    }
+    table.is_unparked |= table.of_runtime.contains(&fd);
 }
 
 /// Waits until one of the descriptors has an event of interest, and returns the events of each.

@@ -187,7 +187,7 @@ fn a_read_between_the_truncation_and_the_write_of_a_file() {
 }
 
 #[test]
-fn only_the_metadata_of_an_open_file_overtakes_its_write() {
+fn only_the_metadata_of_a_path_overtakes_the_write_of_an_open_file() {
     let append = async |has_race: bool| {
         let mut file = File::create("log").await?;
         file.write_all(b"12").await?;
@@ -200,7 +200,10 @@ fn only_the_metadata_of_an_open_file_overtakes_its_write() {
         if !has_race {
             file.sync_all().await?;
         }
-        assert_eq!(file.metadata().await?.len(), 4, "the length is stale");
+        assert_eq!(fs::metadata("log").await?.len(), 4, "the length is stale");
+
+        file.write_all(b"5").await?;
+        assert_eq!(file.metadata().await?.len(), 5);
         Ok(())
     };
     expect_race(append, "is stale");

@@ -68,6 +68,51 @@ fn the_process_ends_when_its_service_returns_or_exits_and_else_after_the_grace()
     assert!((19..=20).contains(&tenths(&run(&lingering(), 1))));
 }
 
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[test]
+fn the_process_ends_only_after_its_blocking_work_and_its_writes() {
+    use tokio::io::AsyncWriteExt;
+
+    async fn save_at_the_end() -> Result {
+        let mut theirs = tokio::fs::File::create("theirs").await?;
+        let mut ours = elara_tokio::fs::File::create("ours").await?;
+        ctrl_c().await?;
+        tokio::task::spawn_blocking(|| {
+            std::thread::sleep(SECOND / 10);
+            std::fs::write("blocking", "saved")
+        });
+        sleep(MILLISECOND).await;
+        theirs.write_all(b"saved").await?;
+        Ok(ours.write_all(b"saved").await?)
+    }
+
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let (started, start) = std::sync::mpsc::channel();
+    let work = runtime.spawn_blocking(move || {
+        started.send(()).unwrap();
+        std::thread::sleep(SECOND / 10);
+    });
+    start.recv().unwrap();
+    drop(runtime);
+    assert!(work.is_finished(), "tokio waits for its blocking work");
+
+    let cluster = stopped(async |_| {
+        if !std::fs::exists("ours")? {
+            return save_at_the_end().await;
+        }
+        for name in ["theirs", "ours", "blocking"] {
+            assert_eq!(std::fs::read(name)?, b"saved", "{name}");
+        }
+        claims::cover("restarted");
+        Ok(())
+    });
+    let cluster = cluster.set(r#"faults=[{"at": "1s", "stop": "n1", "restart": "1s"}]"#);
+    for seed in 1..=10 {
+        let run = run(&cluster, seed);
+        assert!(!run.fails() && run.coverage.contains_key("restarted"), "{run}");
+    }
+}
+
 #[test]
 fn a_paused_process_gets_the_signal_when_it_resumes() {
     let pause = r#"{"at": "500ms", "for": "2s", "pause": "n1"}"#;

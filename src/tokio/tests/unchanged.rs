@@ -146,6 +146,8 @@ fn a_call_that_is_not_served_is_named_with_its_caller() {
 
     let link = scripted(async |_| Ok(tokio::task::spawn_blocking(link_current).await?));
     expect_failure(&link, &["calls `symlink`", "`Cluster::traced`", "link_current`"]);
+    let moves = scripted(async |_| Ok(std::env::set_current_dir("tests")?));
+    expect_failure(&moves, &["calls `chdir`"]);
     let unix = scripted(async |_| Ok(tokio::net::UnixListener::bind("socket").map(drop)?));
     expect_failure(&unix, &["calls `socket(AF_UNIX)`"]);
     let pair = scripted(async |_| Ok(tokio::net::UnixStream::pair().map(drop)?));
@@ -156,6 +158,7 @@ fn a_call_that_is_not_served_is_named_with_its_caller() {
 fn the_temporary_folder_and_the_working_directory_are_on_the_simulated_disk() {
     let cluster = scripted(async |_| {
         std::fs::write("/tmp/elara-scratch", "")?;
+        std::fs::write(std::env::temp_dir().join("elara-scratch"), "")?;
         std::fs::write(std::env::current_dir()?.join("elara-log"), "x")?;
         assert_eq!(std::fs::read("elara-log")?, b"x");
         assert!(std::fs::exists("/elara-log")? && !std::fs::exists("Cargo.toml")?);
@@ -164,4 +167,15 @@ fn the_temporary_folder_and_the_working_directory_are_on_the_simulated_disk() {
     cluster.expect_ok(1..=1);
     assert!(!std::fs::exists("elara-log").unwrap());
     assert!(!std::fs::exists("/tmp/elara-scratch").unwrap());
+}
+
+#[test]
+fn the_working_directory_is_simulated_though_it_is_a_fixture() {
+    let cluster = scripted(async |_| {
+        std::fs::write("elara-log", std::fs::read("Cargo.toml")?)?;
+        let names = std::fs::read_dir(".")?.map(|entry| entry.unwrap().file_name());
+        assert_eq!(names.collect::<Vec<_>>(), ["elara-log"]);
+        Ok(())
+    });
+    cluster.fixtures(env!("CARGO_MANIFEST_DIR")).expect_ok(1..=1);
 }
