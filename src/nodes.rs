@@ -94,6 +94,7 @@ struct NodeCode<N: Node> {
     actions: Vec<Arc<DrawAction<N>>>,
     state_of: Option<Box<StateOf<N>>>,
     message_kind: Option<fn(&N::Message) -> &dyn Debug>,
+    message_text: Option<fn(&N::Message) -> String>,
     message_size: Option<fn(&N::Message) -> usize>,
 }
 
@@ -140,6 +141,7 @@ impl<N: Node> Nodes<N> {
             actions: Vec::new(),
             state_of: None,
             message_kind: None,
+            message_text: None,
             message_size: None,
         };
         Self { code, requirements: PhantomData }
@@ -264,6 +266,17 @@ impl<N: Node, S, H> Nodes<N, S, H> {
         Nodes { code, requirements: PhantomData }
     }
 
+    /// Chooses the text that counterexamples show of a message, in place of its `Debug` text. Its
+    /// first word names the message's kind. So messages can be plain bytes:
+    /// `|bytes| format!("{:?}", Packet::decode(bytes))`.
+    ///
+    /// It is called for each message. Call it on the cluster's first `Nodes`; it replaces the
+    /// names of [`message_kind`](Self::message_kind).
+    pub fn show_message(mut self, text_of: fn(&N::Message) -> String) -> Self {
+        self.code.message_text = Some(text_of);
+        self
+    }
+
     /// States the size of a message in bytes, for links with a bandwidth; by default 64. Call it on
     /// the cluster's first `Nodes`.
     pub fn message_size(mut self, size_of: fn(&N::Message) -> usize) -> Self {
@@ -285,7 +298,9 @@ impl<N: Node, S, H> Nodes<N, S, H> {
 
     /// Whether it states anything about the messages, which all kinds share.
     pub(crate) const fn describes_messages(&self) -> bool {
-        self.code.message_kind.is_some() || self.code.message_size.is_some()
+        self.code.message_kind.is_some()
+            || self.code.message_text.is_some()
+            || self.code.message_size.is_some()
     }
 
     /// How the simulation hashes, names and sizes the cluster's messages.
@@ -300,6 +315,7 @@ impl<N: Node, S, H> Nodes<N, S, H> {
             traits.digest = |message| SizedDigest::of_debug(message);
             traits.naming = Naming::Part(part_of);
         }
+        traits.naming = self.code.message_text.map_or(traits.naming, Naming::Text);
         traits.size = self.code.message_size.unwrap_or(traits.size);
         traits
     }
@@ -329,7 +345,8 @@ impl<N: Node, S, H> Nodes<N, S, H> {
 
             let factory = Arc::clone(&factory);
             let config = config_of(system);
-            let mut processes = Processes::new(move |node| factory(&config(node)));
+            let mut processes =
+                Processes::new(move |node, version| factory(&config(node).with_version(version)));
             processes.role_of = role_of;
             processes.group = group;
             processes.timer_counts = Some(Vec::new());

@@ -205,9 +205,9 @@ pub struct StackFrame {
 /// The state of the connection to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LinkState {
-    /// There is a new connection. Messages that were sent without a connection, or were in flight
-    /// when the old one broke, are lost. The node must retransmit what it needs, so the peer may
-    /// receive duplicates.
+    /// There is a new connection. Nothing that the node has sent before arrives on it: messages
+    /// that were sent without a connection, as in `on_start`, or were in flight when the old one
+    /// broke, are lost. The node must retransmit what it needs, so the peer may receive duplicates.
     Up,
     /// The peer has been silent for a while: it is down or unreachable. Messages to it are lost
     /// until the link is up again. After a short interruption, `Up` comes without `Down`.

@@ -17,6 +17,7 @@ mod lower_bound;
 mod node_config;
 pub mod survived;
 mod swarm_kind;
+pub mod versions;
 
 use std::any::Any;
 use std::fmt;
@@ -32,6 +33,7 @@ pub use crate::system::kinds::{AtMost, NodeKind};
 pub use crate::system::lower_bound::{LowerBound, TooLow};
 pub use crate::system::node_config::{NodeConfig, SWITCH};
 pub use crate::system::swarm_kind::SwarmKind;
+use crate::system::versions::Upgrades;
 
 /// The coverage point of a run in which a node stopped during its recovery. The simulation sets it,
 /// for all systems.
@@ -96,6 +98,8 @@ pub struct Description {
     pub needs_ordered_links: bool,
     /// Whether its recovery phase has a load of actions, under which a measure must grow.
     pub has_load: bool,
+    /// The changes of version that it survives, if its nodes have an old and a new one.
+    pub upgrades: Option<Upgrades>,
     /// The rules of its disks, unless the scenario states others.
     pub file_system: FileSystem,
     /// The nodes that serve clients.
@@ -275,6 +279,7 @@ impl Description {
             kinds: vec![NodeKind::MAJORITY],
             needs_ordered_links: false,
             has_load: false,
+            upgrades: None,
             other_hosts: Vec::new(),
             served_by: ServedBy::AnyNode,
             sessions: SessionSupport::None,

@@ -40,6 +40,10 @@ pub use crate::trace::interest::Interest;
 pub use crate::trace::link_set::LinkSet;
 pub use crate::trace::stage::{Milestone, Stage};
 
+/// The kind of the packet that opens a connection on an ordered link. No variant of a user's
+/// messages can have this name.
+pub const HELLO: &str = "(connection)";
+
 /// One end of a link. Nodes come first, then clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Endpoint(pub u32);

@@ -19,7 +19,7 @@ use elara_base::node::note::NoteKind;
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact, Stage, Stop};
+use elara_base::trace::{Event, Fact, HELLO, Stage, Stop};
 use elara_base::words::{count_of, format_duration, join_list};
 use elara_checkers::Observation;
 use elara_run::report::ViolationReport;
@@ -453,7 +453,7 @@ const fn is_main_event(step: &Step, event: &Event) -> bool {
         Step::Restart { .. } => matches!(event.fact, Fact::Stopped(_)),
         Step::Action { .. } => matches!(event.fact, Fact::FaultBegan { .. }),
         Step::Resume { .. } => matches!(event.fact, Fact::TimerFired { .. } | Fact::Disk { .. }),
-        Step::Stall { .. } | Step::Wait(_) => false,
+        Step::Stall { .. } | Step::Wait(_) | Step::Reconnect(_) => false,
         _ => matches!(event.fact, Fact::Delivered { .. } | Fact::Lost { .. }),
     }
 }
@@ -461,6 +461,11 @@ const fn is_main_event(step: &Step, event: &Event) -> bool {
 /// Whether an event delivers a message that a node has sent to itself.
 fn is_from_itself(event: &Event) -> bool {
     matches!(event.fact, Fact::Delivered { from, .. } if event.node == Some(NodeId(from.0)))
+}
+
+/// Whether an event is an `Up` or a `Down` of an ordered link.
+fn is_link_change(event: &Event) -> bool {
+    matches!(event.fact, Fact::Delivered { kind: HELLO, .. } | Fact::LinkDown { .. })
 }
 
 fn is_invocation(event: &Event) -> bool {
@@ -476,6 +481,7 @@ fn is_notable(event: &Event, shows_state: bool) -> bool {
             !note.text.is_empty() && !matches!(note.kind, NoteKind::State | NoteKind::Routine)
         }
         Fact::DiskLost { lost, torn, changes, .. } => lost + torn + changes > 0,
+        _ if is_link_change(event) => true,
         // A message to oneself needs no step, but explains the changes of the step that sent it.
         Fact::Delivered { .. } => is_from_itself(event),
         Fact::Stopped(stop) => matches!(stop, Stop::Exit(_)),

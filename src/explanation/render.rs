@@ -18,6 +18,7 @@ use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::HELLO;
 use elara_base::trace::calls::TracedCall;
 use elara_base::trace::index::TracedOperation;
 use elara_base::trace::{Event, Fact, Interest, Stop};
@@ -27,7 +28,6 @@ use elara_base::words::{
 };
 use elara_run::report::RunReport;
 use elara_run::state::{changes, readable};
-use elara_simulation::world::fault::HELLO;
 use elara_workloads::proof::transaction_number;
 
 use crate::traffic::{Exchange, peer_of};

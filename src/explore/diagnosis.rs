@@ -62,8 +62,9 @@ const NODES_MAX: usize = 3;
 const NAMED_LOSSES_MAX: usize = 3;
 
 /// Extra restart delays, which test whether a failure needs a loss or only its timing.
-const RESTART_DELAYS: [Duration; 3] =
-    [Duration::from_millis(1), Duration::from_millis(7), Duration::from_millis(30)];
+const RESTART_DELAYS_MICROS: [u64; 6] = [1_000, 7_000, 30_000, 300, 3_000, 15_000];
+/// A loss is a cause only if the failure recurs with it after this many of those delays.
+const RECURRENCES_MIN: usize = 3;
 
 /// How many runs a diagnosis or shrinking may take. No result depends on their real time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,7 +166,7 @@ fn add_experiments(
     let cause = LossCause::reduced(trials, &scenario, lost.clone())?;
     if !may_explain(explanation, run, &cause.losses, explanation.at)
         || cause.has_faulty_disk()
-        || cause.fails_without_losses()
+        || cause.is_chance()
     {
         return None;
     }
@@ -267,22 +268,28 @@ impl<'a> LossCause<'a> {
         self.run.overview.power_losses.iter().any(|outage| outage.loss.was_reported_durable)
     }
 
-    /// Whether the failure also happens without the losses, if power only returns a little later. A
-    /// loss changes the timing of all that follows, so one run that passes without it shows little.
-    fn fails_without_losses(&self) -> bool {
+    /// Whether the losses may only have changed the course of the run. They change the timing of
+    /// all that follows, so one run that passes without them shows little. If power returns a
+    /// little later, a failure that they cause recurs with them, and never without them.
+    fn is_chance(&self) -> bool {
         let Some(first) = self.losses.first() else { return false };
-        let mut lossless = losses::with_only(&self.scenario, &[]);
-        let restart =
-            losses::power_failure(&mut lossless, first.fault).and_then(|failure| failure.restart);
-
-        let count =
-            if self.run.overview.host().has_slow_start() { 1 } else { RESTART_DELAYS.len() };
-        RESTART_DELAYS[..count].iter().any(|delay| {
-            let failure = losses::power_failure(&mut lossless, first.fault).expect("it has losses");
+        let fails_after = |losses: &[ListedLoss], micros: u64| {
+            let mut delayed = losses::with_only(&self.scenario, losses);
+            let failure = losses::power_failure(&mut delayed, first.fault).expect("it has losses");
+            let delay = Duration::from_micros(micros);
             failure.restart =
-                restart.map(|downtime| Distribution::Constant(downtime.upper_bound() + *delay));
-            self.trials.fails(&lossless)
-        })
+                failure.restart.map(|down| Distribution::Constant(down.upper_bound() + delay));
+            self.trials.fails(&delayed)
+        };
+
+        // Each run of servers takes seconds.
+        if self.run.overview.host().has_slow_start() {
+            return fails_after(&[], RESTART_DELAYS_MICROS[0]);
+        }
+        let delays = RESTART_DELAYS_MICROS.into_iter();
+        let recurrences = delays.clone().filter(|&micros| fails_after(&self.losses, micros));
+        delays.into_iter().any(|micros| fails_after(&[], micros))
+            || recurrences.take(RECURRENCES_MIN).count() < RECURRENCES_MIN
     }
 
     /// Examines the nodes that have lost data, until one shows a mistake such as a missing fsync.

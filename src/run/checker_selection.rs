@@ -17,7 +17,7 @@ use elara_scenario::checkers;
 use elara_scenario::expectations::{Checks, Expectation};
 use elara_scenario::workload::assumes_a_model;
 use elara_scenario::{Annotations, Scenario, name_hint};
-use elara_simulation::steps::plan::{SCHEDULED_TIME_MAX, Steps};
+use elara_simulation::steps::plan::{Steps, scheduled_time_max};
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{ConcreteFault, FaultRole, MachineFault, Target};
@@ -284,7 +284,8 @@ pub(super) fn options(
     let may_reconfigure = has_scheduled_change || steps.is_some_and(Steps::may_reconfigure);
 
     // The longest time of the steps counts twice, because it also extends the limit `recovery`.
-    let duration = if steps.is_some() { 2 * SCHEDULED_TIME_MAX } else { scenario.duration };
+    let duration =
+        if steps.is_some() { 2 * scheduled_time_max(scenario.duration) } else { scenario.duration };
 
     CheckerOptions {
         nodes: cluster.size(),

@@ -461,7 +461,7 @@ fn simulate<T>(
         clocks_understate: steps.is_none()
             && scenario.clock.may_exceed_bound(scenario.duration + scenario.recovery),
     };
-    let mut simulation = simulation_options(system, scenario, options);
+    let mut simulation = simulation_options(system, scenario, config, options);
     simulation.swarm = swarm;
     simulation.steps = steps;
     simulation.tolerance = tolerance(scenario, &assumptions.voters);
@@ -525,6 +525,7 @@ fn tolerance(scenario: &Scenario, voters: &SortedSet<NodeId>) -> Vec<KindToleran
 fn simulation_options(
     system: &dyn System,
     scenario: &Scenario,
+    config: &SystemConfig,
     options: &RunOptions,
 ) -> SimulationOptions {
     let is_lesson = options.keep_trace && options.annotations.lesson.is_some();
@@ -565,6 +566,7 @@ fn simulation_options(
         cluster: scenario.cluster.clone(),
         host: scenario.host(),
         deployment: scenario.system.deployment.clone(),
+        rollout: config.rollout(),
         network: scenario.network.clone(),
         disk: scenario.disk,
         added_sync: options.added_sync.clone(),

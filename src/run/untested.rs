@@ -68,6 +68,8 @@ pub enum Part {
     Invariant(String),
     /// The code with which an async service ends in good order.
     Shutdown,
+    /// Messages whose content has changed on the way.
+    DamagedMessages,
 }
 
 /// Why some parts were not tested.
@@ -113,6 +115,8 @@ pub enum Reason {
     NeverHappened,
     /// No process has listened for the signal that a simulation sends.
     NoStopHandler,
+    /// The simulation does not know the bytes of a Rust node's message.
+    MessagesAreValues,
 }
 
 impl Omission {
@@ -168,6 +172,7 @@ impl fmt::Display for Part {
             Self::Timer(kind) => write!(f, "the timer `{kind}`"),
             Self::Invariant(name) => write!(f, "the invariant `{name}`"),
             Self::Shutdown => f.write_str("shutdown code"),
+            Self::DamagedMessages => f.write_str("damaged messages"),
         }
     }
 }
@@ -223,6 +228,10 @@ impl fmt::Display for Omission {
             Reason::OtherScenario => f.write_str(": `set` changes only the default scenario"),
             Reason::NeverRead => f.write_str(": read by no node"),
             Reason::NeverHappened => f.write_str(": in no run with a verdict"),
+            Reason::MessagesAreValues => f.write_str(
+                ": elara cannot corrupt the message of a Rust node, so `corruption` would only \
+                 lose it; state `loss`, and test the checksum by changing bytes in `on_message`",
+            ),
             Reason::NoStopHandler => f.write_str(
                 ": each `stop` has ended its process at once; await `elara_tokio::signal::ctrl_c`, \
                  because no signal reaches `tokio::signal`",

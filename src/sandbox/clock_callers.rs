@@ -18,20 +18,13 @@ static STANDARD_CALLER: OnceLock<(usize, usize)> = OnceLock::new();
 #[derive(Default)]
 pub(crate) struct ClockCallers {
     last: Cell<Callers>,
-    has_standard: Cell<bool>,
 }
 
 impl ClockCallers {
-    pub fn note(&self, callers: Callers) {
+    /// Notes a reading. Returns whether the standard library has made it.
+    pub fn note(&self, callers: Callers) -> bool {
         self.last.set(callers);
-        if STANDARD_CALLER.get().is_none_or(|&(position, address)| callers[position] == address) {
-            self.has_standard.set(true);
-        }
-    }
-
-    /// Whether the standard library has read a clock since the last call.
-    pub fn take_has_standard(&self) -> bool {
-        self.has_standard.take()
+        STANDARD_CALLER.get().is_none_or(|&(position, address)| callers[position] == address)
     }
 
     /// Finds the standard library's place, by reading both clocks in such a turn.

@@ -81,7 +81,9 @@ impl std::error::Error for ScenarioError {}
 
 impl ScenarioError {
     /// An error without a path or an excerpt.
-    pub(super) fn new(location: ErrorLocation, problem: &str, hint: &str) -> Self {
+    #[must_use]
+    #[doc(hidden)]
+    pub fn new(location: ErrorLocation, problem: &str, hint: &str) -> Self {
         Self {
             location,
             path: String::new(),

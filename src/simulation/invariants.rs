@@ -2,18 +2,23 @@
 //!
 //! This follows each handler, so it must not visit all machines unless an invariant reads them.
 
+use elara_base::node::mistake::Mistake;
+use elara_base::node::turn;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::{Instant, LinearClock};
 use elara_base::system::HostRole;
 use elara_base::trace::Moment;
 use elara_base::words::join_list;
 use elara_checkers::Novelty;
-use elara_checkers::invariant::{ClusterMemories, Inspection, Memories};
+use elara_checkers::invariant::{ClusterMemories, Inspection, Memories, World};
 
 use crate::Simulation;
 use crate::machine::SimulatedMachine;
 use crate::panics::run_node_code;
+use crate::world::clock::Clocks;
 use crate::world::cluster::Topology;
+use crate::world::network::Network;
 
 /// The few machines that may hold up an `always`.
 pub(super) struct PendingMachines {
@@ -56,6 +61,39 @@ impl PendingMachines {
             |&node: &NodeId| is_unfinished(node) && is_visible(&machines[node.index()], cluster);
         !self.unfinished.is_empty() && self.unfinished.iter().rev().any(counts)
     }
+}
+
+/// The machines and the network at one moment.
+struct WorldView<'a> {
+    machines: &'a [SimulatedMachine],
+    clocks: &'a Clocks,
+    network: &'a Network,
+    packets_in_flight: u64,
+    now: Instant,
+}
+
+impl World for WorldView<'_> {
+    fn is_at_rest(&self) -> bool {
+        self.packets_in_flight == 0
+            && self.machines.iter().all(SimulatedMachine::is_at_rest)
+            && self.network.severed().is_empty()
+    }
+
+    fn clock_of(&self, node: NodeId) -> (LinearClock, Instant) {
+        assert!(node.index() < self.machines.len(), "the cluster has no `NodeId({})`", node.0);
+        // A clock fault on a busy node takes effect when the handler ends, which may be after now.
+        let clock = *self.clocks.line(node);
+        (clock, self.now.max(clock.origin))
+    }
+}
+
+/// Ends the run, because an invariant has judged all nodes by the clock of one.
+#[cold]
+fn reject_clock(invariant: &str) -> ! {
+    Mistake::raise(format!(
+        "the invariant `{invariant}` reads a clock, but each node has its own; say whose, as in \
+         `nodes.with_clock_of(id, || node.has_lease())`"
+    ))
 }
 
 /// Whether invariants may look at this machine: it is honest, and its memory is valid.
@@ -109,7 +147,9 @@ impl Simulation {
     /// Shows the memory of the honest nodes to the invariants, after the node `handled_by` has
     /// handled `input`. `handled_by` is `None` for a check that follows no handler.
     pub(super) fn check_invariants(&mut self, handled_by: Option<NodeId>, input: Moment) {
+        let packets_in_flight = self.packets_in_flight();
         let Self { machines, host, options, states, observer, pending_machines, .. } = self;
+        let (clocks, network, now) = (&self.clocks, &self.network, self.now);
         let (machines, host, cluster) = (&machines[..], &**host, &options.cluster);
         let memory_of = |node: NodeId| {
             if is_visible(&machines[node.index()], cluster) { host.memory(node) } else { None }
@@ -133,6 +173,7 @@ impl Simulation {
             handled_by,
             changed: handled_by.and_then(|node| Some((node, nodes.get(node)?))),
             nodes,
+            world: &WorldView { machines, clocks, network, packets_in_flight, now },
             is_finished: has_unfinished.then_some(&is_finished),
             is_starting: pending_machines.has_unstarted(machines),
             dump: &|| if states.prepares_dump(moment.at) { dump(None) } else { None },
@@ -140,7 +181,13 @@ impl Simulation {
 
         // An invariant catches its own panics. As node code, it does not print them.
         let node = handled_by.unwrap_or(NodeId(0));
-        let violations = run_node_code(node, || observer.checkers.inspect(&inspection));
+        let violations = run_node_code(node, || {
+            let violations = observer.checkers.inspect(&inspection);
+            if let Some(invariant) = turn::clock_reader() {
+                reject_clock(invariant);
+            }
+            violations
+        });
         if violations.is_empty() {
             return;
         }

@@ -9,7 +9,11 @@
 //!     a cut, or a process that stops        the link is open, and both processes run
 //!     -> 500 ms of silence -> Down          -> hello, both ways -> Up
 //! ```
+//!
+//! **Invariant:** a message belongs to the connection of the last `Up` that its sender has handled.
+//! It arrives only while that is the connection of the last hello that has reached its receiver.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use elara_base::node::LinkState;
@@ -17,11 +21,12 @@ use elara_base::node::host::Input;
 use elara_base::node::mistake::Mistake;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
-use elara_base::trace::Fact;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Fact, HELLO};
 
 use crate::packets::{Packet, PacketContent};
 use crate::panics::run_node_code;
-use crate::world::fault::{HELLO, LinkChange};
+use crate::world::fault::LinkChange;
 use crate::world::network::Envelope;
 use crate::world::network::effect::{Impairment, InFlight, LinkEffect};
 use crate::{NO_CAUSE, QueuedEvent, Simulation};
@@ -31,6 +36,34 @@ const LINK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The size of the first message of a connection, in bytes.
 const HELLO_BYTES: usize = 64;
+
+/// Counts the connections between two machines, from 1.
+pub(super) type ConnectionId = u32;
+
+/// A machine's end of its link to one peer.
+#[derive(Default)]
+pub(super) struct LinkEnd {
+    /// The newest connection for which it has sent a hello. It outlives the process.
+    greeted: ConnectionId,
+    /// The connection on which messages arrive, and since when.
+    receiving: Option<(ConnectionId, Instant)>,
+    /// The connections whose `Up` waits in the mailbox, oldest first.
+    unannounced: VecDeque<ConnectionId>,
+    /// The connection on which the process sends.
+    known: Option<ConnectionId>,
+}
+
+impl LinkEnd {
+    /// Forgets all that only the process had.
+    pub fn reset(&mut self) {
+        *self = Self { greeted: self.greeted, ..Self::default() };
+    }
+
+    /// Whether the process knows the newest connection of this end.
+    pub fn is_established(&self) -> bool {
+        self.known == Some(self.greeted)
+    }
+}
 
 impl Simulation {
     /// Opens new connections between a started process and all peers that it can reach.
@@ -43,8 +76,7 @@ impl Simulation {
             // Messages on the old connection must not reach the new process.
             self.network.lose_in_flight(peer.into(), node.into());
             if self.is_connected(node, peer) {
-                self.send_hello(node, peer, cause);
-                self.send_hello(peer, node, cause);
+                self.open_connection(node, peer, cause);
             }
         }
     }
@@ -52,14 +84,21 @@ impl Simulation {
     /// Opens new connections after a cut, where the nodes reach each other again.
     pub(super) fn reconnect(&mut self, effect: &LinkEffect) {
         for (from, to) in self.cut_connections(effect) {
-            if self.is_connected(from, to) {
-                self.send_hello(from, to, self.cause);
+            if from < to && self.is_connected(from, to) {
+                self.open_connection(from, to, self.cause);
             }
         }
     }
 
-    /// Closes a node's connection to the peer with this identity, and opens a new one. The peer
-    /// answers the hello when it learns of that, so all that it sends until then is lost.
+    /// Replaces the connection between two nodes.
+    pub(super) fn open_connection(&mut self, one: NodeId, other: NodeId, cause: u64) {
+        let connection = self.newest_connection(one, other) + 1;
+        self.send_hello(one, other, connection, cause);
+        self.send_hello(other, one, connection, cause);
+    }
+
+    /// Closes the connection that a node knows to the peer with this identity, and opens a new one.
+    /// The peer answers the hello when it learns of that, so all that it sends until then is lost.
     pub(super) fn close_connection(&mut self, node: NodeId, identity: NodeId, cause: u64) {
         let cluster = &self.options.cluster;
         let mut peers: Vec<_> = cluster.nodes().collect();
@@ -78,50 +117,63 @@ impl Simulation {
         }
 
         for peer in peers {
-            let machine = &mut self.machines[node.index()];
-            if !machine.closed_peers.insert(peer) {
-                // It has closed this connection before.
-                continue;
-            }
-            machine.connections.remove(&peer);
-
-            // A new connection of which the node has not learned yet is closed too.
-            let queued = machine.mailbox.len();
-            machine.mailbox.retain(
-                |queued| !matches!(queued.input, Input::Link(from, LinkState::Up) if from == peer),
-            );
-            let has_lost_hello = machine.mailbox.len() < queued;
-            // If both have closed the connection, their hellos cross.
-            let expects_hello = machine.owed_hellos.contains(&peer) && !has_lost_hello;
-
+            let end = self.link_end(node, peer);
+            let Some(closed) = end.known.take() else { continue };
+            end.receiving.take_if(|(connection, _)| *connection == closed);
             self.discard_queued_messages(node, peer);
-            if self.is_connected(node, peer) {
-                if !expects_hello {
-                    self.machines[peer.index()].owed_hellos.insert(node);
-                }
-                self.send_hello(node, peer, cause);
+
+            // Otherwise a newer connection is on its way, or comes when the fault ends.
+            if self.newest_connection(node, peer) == closed && self.is_connected(node, peer) {
+                self.send_hello(node, peer, closed + 1, cause);
             }
         }
     }
 
-    /// Prepares a node to handle `Up`: its messages now use the new connection. If the peer has
-    /// closed the old one, this answers its hello.
+    /// Prepares a node to handle a change of a link: its messages now use the new connection, or
+    /// none. If the peer has closed the old one, this answers its hello.
     #[cold]
-    pub(super) fn before_link_up(&mut self, node: NodeId, peer: NodeId, cause: u64) {
-        self.machines[node.index()].closed_peers.remove(&peer);
-        if self.machines[node.index()].owed_hellos.contains(&peer) {
-            self.send_hello(node, peer, cause);
+    pub(super) fn before_link_input(
+        &mut self,
+        node: NodeId,
+        peer: NodeId,
+        state: LinkState,
+        cause: u64,
+    ) {
+        let end = self.link_end(node, peer);
+        end.known = match state {
+            LinkState::Up => Some(end.unannounced.pop_front().expect("a hello has arrived")),
+            LinkState::Down => None,
+        };
+        if let Some(connection) = end.known.filter(|connection| *connection > end.greeted) {
+            self.send_hello(node, peer, connection, cause);
         }
     }
 
-    /// Drops the messages of a peer that wait for a busy node.
+    /// The connection of a message that a node sends now. Programs never learn of connections, so
+    /// they use the newest.
+    pub(super) fn connection_of_sender(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+    ) -> Option<ConnectionId> {
+        let knows_links = self.options.host.can_be_stepped();
+        let end = self.link_end(from, to);
+        if knows_links { end.known } else { Some(end.greeted) }
+    }
+
+    /// Drops the messages of a peer that wait for a busy node, up to the next `Up`.
     fn discard_queued_messages(&mut self, node: NodeId, peer: NodeId) {
         let mailbox = &mut self.machines[node.index()].mailbox;
         let mut discarded = Vec::new();
+        let mut is_closed = true;
         mailbox.retain(|queued| match queued.input {
-            Input::Message(from, message) if from == peer => {
+            Input::Message(from, message) if from == peer && is_closed => {
                 discarded.push(message);
                 false
+            }
+            Input::Link(from, LinkState::Up) if from == peer => {
+                is_closed = false;
+                true
             }
             _ => true,
         });
@@ -132,16 +184,25 @@ impl Simulation {
     }
 
     /// Sends the first packet of a new connection. It has no content, so its digest is 0.
-    pub(super) fn send_hello(&mut self, from: NodeId, to: NodeId, cause: u64) {
-        self.machines[from.index()].owed_hellos.remove(&to);
+    fn send_hello(&mut self, from: NodeId, to: NodeId, connection: ConnectionId, cause: u64) {
+        self.link_end(from, to).greeted = connection;
         let envelope =
             Envelope { from: from.into(), to: to.into(), kind: HELLO, size: HELLO_BYTES };
-        self.transmit(envelope, 0, PacketContent::Hello, cause);
+        self.transmit(envelope, 0, PacketContent::Hello(connection), cause);
     }
 
     /// Completes the handshake, and notifies the node that the link is up.
-    pub(super) fn on_hello(&mut self, node: NodeId, peer: NodeId, cause: u64) {
-        self.machines[node.index()].connections.insert(peer, self.now);
+    pub(super) fn on_hello(
+        &mut self,
+        node: NodeId,
+        peer: NodeId,
+        connection: ConnectionId,
+        cause: u64,
+    ) {
+        let now = self.now;
+        let end = self.link_end(node, peer);
+        end.receiving = Some((connection, now));
+        end.unannounced.push_back(connection);
         if !self.is_connected(node, peer) {
             // The connection broke again before the hello arrived.
             self.start_link_timeout(node, peer);
@@ -164,7 +225,7 @@ impl Simulation {
     }
 
     fn start_link_timeout(&mut self, node: NodeId, peer: NodeId) {
-        if self.machines[node.index()].connections.contains_key(&peer) {
+        if self.receiving(node, peer).is_some() {
             self.queue.push(self.now + LINK_TIMEOUT, QueuedEvent::LinkTimeout { node, peer });
         }
     }
@@ -172,22 +233,40 @@ impl Simulation {
     /// Notifies a node that a link is down, unless a new connection was opened since the timeout
     /// started.
     pub(super) fn on_link_timeout(&mut self, node: NodeId, peer: NodeId) {
-        let opened = self.machines[node.index()].connections.get(&peer);
-        let has_expired = opened.is_some_and(|&opened| opened + LINK_TIMEOUT <= self.now);
+        let has_expired =
+            self.receiving(node, peer).is_some_and(|(_, opened)| opened + LINK_TIMEOUT <= self.now);
         if has_expired && !self.is_connected(node, peer) {
-            self.machines[node.index()].connections.remove(&peer);
+            self.link_end(node, peer).receiving = None;
             let cause = self.record(NO_CAUSE, Some(node), Fact::LinkDown { peer });
             self.deliver_input(node, cause, Input::Link(peer, LinkState::Down));
         }
     }
 
-    /// Whether this packet is a message on a connection that its receiver has closed.
+    /// Whether this packet, the oldest on its link, is a message of another connection than the one
+    /// that its receiver has.
     pub(super) fn is_on_closed_connection(&self, key: usize) -> bool {
-        let Packet { from, to, content, .. } = &self.packets[key];
-        matches!(content, PacketContent::Message(_))
-            && from != to
-            && self.network.is_ordered(*from, *to)
-            && !self.machines[to.0 as usize].connections.contains_key(&NodeId(from.0))
+        let packet @ &Packet { from, to, .. } = &self.packets[key];
+        if !matches!(packet.content, PacketContent::Message(_))
+            || from == to
+            || !self.network.is_ordered(from, to)
+        {
+            return false;
+        }
+
+        let receiving = self.receiving(NodeId(to.0), NodeId(from.0));
+        receiving.is_none_or(|(open, _)| self.packets.connection_of_oldest(from, to) != Some(open))
+    }
+
+    fn receiving(&self, node: NodeId, peer: NodeId) -> Option<(ConnectionId, Instant)> {
+        self.machines[node.index()].links.get(&peer)?.receiving
+    }
+
+    fn link_end(&mut self, node: NodeId, peer: NodeId) -> &mut LinkEnd {
+        self.machines[node.index()].links.entry(peer).or_default()
+    }
+
+    fn newest_connection(&mut self, one: NodeId, other: NodeId) -> ConnectionId {
+        self.link_end(one, other).greeted.max(self.link_end(other, one).greeted)
     }
 
     /// Whether both nodes run, and the link between them is open.

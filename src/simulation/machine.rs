@@ -18,6 +18,7 @@ use elara_base::trace::Moment;
 
 use crate::NO_CAUSE;
 use crate::faults::FaultId;
+use crate::links::LinkEnd;
 use crate::options::SimulationOptions;
 use crate::panics::run_node_code;
 use crate::world::disk::{DiskCopy, Interruption, SimulatedDisk};
@@ -123,13 +124,8 @@ pub(super) struct SimulatedMachine {
     pub roles: SortedMap<GroupId, (Generation, Role)>,
     /// The groups in which it has claimed `Recovering`, and not yet `Recovered`.
     pub recovering: SortedSet<GroupId>,
-    /// The connections that the process believes to be open, with their opening times. Empty
-    /// without ordered links.
-    pub connections: SortedMap<NodeId, Instant>,
-    /// The peers whose connections the process has closed, until it learns of new ones.
-    pub closed_peers: SortedSet<NodeId>,
-    /// The peers that have closed their connections, and wait for its hello.
-    pub owed_hellos: SortedSet<NodeId>,
+    /// Its ends of the ordered links, by peer.
+    pub links: SortedMap<NodeId, LinkEnd>,
 
     /// The number of stops and power losses. A restart that was planned for an earlier one is
     /// stale.
@@ -151,6 +147,8 @@ pub(super) struct SimulatedMachine {
     pub has_seen_disk_error: bool,
     /// The trace event of the last stop.
     pub last_stop_event: u64,
+    /// The number of background syncs of the process that have not ended.
+    pub running_syncs: u32,
     /// The cause and the file of each running background sync. Empty unless the effects name their
     /// files.
     pub sync_causes: SortedMap<DiskTicket, (u64, Traced<DiskFile>)>,
@@ -202,9 +200,7 @@ impl SimulatedMachine {
             fault_points: Vec::new(),
             roles: SortedMap::new(),
             recovering: SortedSet::new(),
-            connections: SortedMap::new(),
-            closed_peers: SortedSet::new(),
-            owed_hellos: SortedSet::new(),
+            links: SortedMap::new(),
             stop_count: 0,
             stopped_by: None,
             disk_has_failed: false,
@@ -212,8 +208,9 @@ impl SimulatedMachine {
             outage: None,
             stopping: None,
             version: INITIAL_VERSION,
-            installed_version: INITIAL_VERSION,
+            installed_version: options.rollout.first_version(id),
             last_stop_event: NO_CAUSE,
+            running_syncs: 0,
             sync_causes: SortedMap::new(),
             power_countdown: None,
             repeated_outages: 0,
@@ -270,6 +267,18 @@ impl SimulatedMachine {
         self.paused_since.is_some() || !self.pending.is_empty() || self.busy_until > now
     }
 
+    /// Whether the process runs, knows all its connections, and has no work left but its timers.
+    pub fn is_at_rest(&self) -> bool {
+        self.is_up
+            && self.paused_since.is_none()
+            && self.unfinished_input.is_none()
+            && self.mailbox.is_empty()
+            && self.pending.is_empty()
+            && self.running_syncs == 0
+            && !self.timers.has_deferred_work()
+            && self.links.values().all(LinkEnd::is_established)
+    }
+
     /// The descriptions of the handler's last disk change and of its next one, if it is between two
     /// changes. A report says with them where a crash has interrupted the handler.
     pub fn crash_point(&self) -> Option<(&'static str, &'static str)> {
@@ -316,8 +325,8 @@ impl SimulatedMachine {
         self.paused_by.clear();
         self.sync_causes.clear();
         self.roles.clear();
-        self.connections.clear();
-        self.closed_peers.clear();
+        self.links.values_mut().for_each(LinkEnd::reset);
+        self.running_syncs = 0;
         self.power_countdown = None;
 
         // A node that stops during its first recovery has acknowledged nothing, so its next start

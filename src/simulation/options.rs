@@ -10,6 +10,7 @@ use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::{Deployment, ServerKind};
+use elara_base::system::versions::Rollout;
 use elara_base::system::{HostProfile, SessionSupport};
 use elara_checkers::invariant::StateFormat;
 
@@ -34,6 +35,8 @@ pub struct SimulationOptions {
     pub host: HostProfile,
     /// The real servers, if the nodes are such.
     pub deployment: Option<Deployment>,
+    /// The versions of the nodes.
+    pub rollout: Rollout,
     /// The network.
     pub network: NetworkOptions,
     /// The disks.
@@ -101,6 +104,7 @@ impl Default for SimulationOptions {
             cluster: Topology::of_size(3),
             host: HostProfile::RUST_NODES,
             deployment: None,
+            rollout: Rollout::None,
             network: NetworkOptions::default(),
             disk: DiskOptions::default(),
             added_sync: None,

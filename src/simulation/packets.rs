@@ -10,6 +10,7 @@ use elara_base::primitives::sorted::{SortedMap, sort_by_key};
 use elara_base::trace::Endpoint;
 use slab::Slab;
 
+use crate::links::ConnectionId;
 use crate::panics::run_node_code;
 use crate::world::network::Frame;
 
@@ -34,8 +35,8 @@ pub(super) enum PacketContent {
     Message(MessageKey),
     Request(Box<Request>),
     Reply(ReplyToken, Box<Reply>),
-    /// The first message of a new connection.
-    Hello,
+    /// The first message of this new connection.
+    Hello(ConnectionId),
 }
 
 impl PacketContent {
@@ -74,8 +75,9 @@ pub(super) struct Packets {
 
 #[derive(Default)]
 struct OrderedStream {
-    /// The numbers of the packets in flight, in the order in which they were sent.
-    in_flight: VecDeque<u64>,
+    /// The numbers of the packets in flight, in the order in which they were sent. Each has the
+    /// connection that its sender knew.
+    in_flight: VecDeque<(u64, Option<ConnectionId>)>,
     /// The keys of the packets that arrived out of order, by number.
     out_of_order: SortedMap<u64, usize>,
 }
@@ -128,8 +130,18 @@ impl Packets {
     }
 
     /// Notes that the packet with this number is the newest on its ordered link.
-    pub fn push_to_stream(&mut self, from: Endpoint, to: Endpoint, number: u64) {
-        self.streams.entry((from, to)).or_default().in_flight.push_back(number);
+    pub fn push_to_stream(
+        &mut self,
+        [from, to]: [Endpoint; 2],
+        number: u64,
+        connection: Option<ConnectionId>,
+    ) {
+        self.streams.entry((from, to)).or_default().in_flight.push_back((number, connection));
+    }
+
+    /// The connection of the oldest packet in flight on an ordered link, if its sender knew one.
+    pub fn connection_of_oldest(&self, from: Endpoint, to: Endpoint) -> Option<ConnectionId> {
+        self.streams[&(from, to)].in_flight.front()?.1
     }
 
     /// Whether an ordered link has ever carried a packet.
@@ -140,7 +152,8 @@ impl Packets {
 
     /// Whether a packet is the oldest one in flight on its ordered link.
     pub fn is_next_on_link(&self, packet: &Packet) -> bool {
-        self.streams[&(packet.from, packet.to)].in_flight.front() == Some(&packet.number)
+        let oldest = self.streams[&(packet.from, packet.to)].in_flight.front();
+        oldest.is_some_and(|&(number, _)| number == packet.number)
     }
 
     /// Buffers a packet that has overtaken an earlier one on an ordered link. Returns whether it
@@ -149,7 +162,7 @@ impl Packets {
         let Packet { from, to, number, .. } = self[key];
         let Some(stream) = self.streams.get_mut(&(from, to)) else { return false };
 
-        let is_early = stream.in_flight.front().is_some_and(|&first| first < number);
+        let is_early = stream.in_flight.front().is_some_and(|&(first, _)| first < number);
         if is_early {
             stream.out_of_order.insert(number, key);
         }
@@ -160,9 +173,9 @@ impl Packets {
     /// ordered link, if that has been waiting in the buffer.
     pub fn advance_stream(&mut self, from: Endpoint, to: Endpoint, number: u64) -> Option<usize> {
         let stream = self.streams.get_mut(&(from, to))?;
-        if let Some(index) = stream.in_flight.iter().position(|&other| other == number) {
+        if let Some(index) = stream.in_flight.iter().position(|&(other, _)| other == number) {
             stream.in_flight.remove(index);
         }
-        stream.out_of_order.remove(stream.in_flight.front()?)
+        stream.out_of_order.remove(&stream.in_flight.front()?.0)
     }
 }

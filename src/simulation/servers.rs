@@ -5,6 +5,7 @@
 //! fault hits it. Its disk and its timers are no part of the system under test, so they are not
 //! in the trace.
 
+use elara_base::node::INITIAL_VERSION;
 use elara_base::node::Reply;
 use elara_base::node::effects::Effect;
 use elara_base::node::host::Input;
@@ -39,7 +40,7 @@ impl Simulation {
 
         for client in 0..self.clients.len() {
             let id = self.clients.machine(client);
-            run_node_code(id, || self.host.start(id));
+            run_node_code(id, || self.host.start(id, INITIAL_VERSION));
             self.deliver_input(id, NO_CAUSE, Input::Start);
         }
     }

@@ -142,6 +142,12 @@ impl Timers {
         entry.is_deferred && entry.deadline != Instant::MAX
     }
 
+    /// Whether any deferred work has not run yet.
+    #[must_use]
+    pub fn has_deferred_work(&self) -> bool {
+        (0..self.entries.len() as TimerKey).any(|key| self.is_deferred(key))
+    }
+
     /// Whether this timer, which has just fired, was deferred work.
     #[must_use]
     pub fn was_deferred(&self, key: TimerKey) -> bool {

@@ -77,6 +77,8 @@ pub struct Turns<'a> {
     nodes: RefCell<Vec<NodeState>>,
     /// The number of a turn, and the places and the messages of its panics.
     panics: Cell<(u64, Vec<String>)>,
+    /// The invariant that has read a clock without saying whose.
+    clock_reader: Cell<Option<&'static str>>,
 }
 
 #[derive(Clone, Copy)]
@@ -99,6 +101,7 @@ impl<'a> Turns<'a> {
             outer_hash_seed: Cell::new(0),
             nodes: RefCell::new(Vec::new()),
             panics: Cell::new((0, Vec::new())),
+            clock_reader: Cell::new(None),
         }
     }
 
@@ -143,6 +146,13 @@ impl<'a> Turns<'a> {
     pub fn clock_of(&self, node: NodeId) -> (LinearClock, Instant) {
         let state = self.nodes.try_borrow().ok().and_then(|nodes| nodes.get(node.index()).copied());
         state.map_or((LinearClock::default(), Instant::ZERO), |state| (state.clock, state.now))
+    }
+
+    /// Notes that the running turn reads a clock of the standard library.
+    pub fn note_clock_reading(&self) {
+        if let Some(Turn { code: Code::Invariant(name), .. }) = self.current() {
+            self.clock_reader.set(Some(name));
+        }
     }
 
     /// Takes the panics of the running turn, which nothing has printed.
@@ -252,6 +262,19 @@ pub fn enter_invariant(name: &'static str) {
         let renamed = |turn| Turn { code: Code::Invariant(name), ..turn };
         TURNS.with(|turns| turns.current.set(turns.current().map(renamed)));
     }
+}
+
+/// Begins a turn that only looks at a node, with its clock at the true time `now`.
+#[must_use]
+pub fn begin_looking(node: NodeId, clock: LinearClock, now: Instant) -> Option<TurnGuard> {
+    IS_TRACKED.get().then(|| begin_with_clock(Turn { node, code: Code::Auxiliary }, clock, now))
+}
+
+/// The name of an invariant that has read a clock outside [`begin_looking`].
+#[inline]
+#[must_use]
+pub fn clock_reader() -> Option<&'static str> {
+    if IS_TRACKED.get() { TURNS.with(|turns| turns.clock_reader.get()) } else { None }
 }
 
 /// Notes a panic of the running turn, in case the process aborts before it is caught.

@@ -8,8 +8,12 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::primitives::sorted::SortedSet;
 
-/// The name of the version of the software with which each node begins a run.
+/// The name of the oldest version of the software. Unless a cluster states that it has versions,
+/// each node begins a run with it.
 pub const INITIAL_VERSION: &str = "initial";
+
+/// The only other version, unless the nodes are real servers, whose kinds list their own.
+pub const NEXT_VERSION: &str = "next";
 
 /// The interned copy of `text`. It is never freed, so use it only for names, of which there are
 /// few.

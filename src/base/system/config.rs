@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::primitives::ids::{NodeId, Twins};
 use crate::system::deployment::Deployment;
+use crate::system::versions::{Rollout, VERSIONS};
 use crate::system::{Description, OptionKind, OptionValue, Replacement};
 
 /// The options of a system and the patterns that are off: the input of the node factory.
@@ -229,6 +230,16 @@ impl SystemConfig {
         match self.value(name) {
             Some(OptionValue::Word(word)) => word,
             _ => self.panic_unknown_option(name, "word"),
+        }
+    }
+
+    /// The versions of the nodes. The run uses them, so the setting counts as read.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn rollout(&self) -> Rollout {
+        match self.system.upgrades {
+            Some(_) => Rollout::named(self.reading(VERSIONS).word(VERSIONS)),
+            None => Rollout::None,
         }
     }
 

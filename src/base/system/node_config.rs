@@ -4,14 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::primitives::ids::NodeId;
+use crate::primitives::names::INITIAL_VERSION;
 use crate::system::SystemConfig;
 
 /// The argument of the function that builds a node: the node's id, the cluster's layout, and the
-/// settings that the seed or the scenario has chosen. It stays the same throughout a run.
+/// settings that the seed or the scenario has chosen. Only its version changes during a run.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
     machine: NodeId,
     system: Arc<SystemConfig>,
+    /// The version of the process that is being built.
+    version: Option<&'static str>,
 }
 
 impl NodeConfig {
@@ -19,7 +22,27 @@ impl NodeConfig {
     #[must_use]
     #[doc(hidden)]
     pub const fn new(machine: NodeId, system: Arc<SystemConfig>) -> Self {
-        Self { machine, system }
+        Self { machine, system, version: None }
+    }
+
+    /// The configuration of a process in this version.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_version(self, version: &'static str) -> Self {
+        Self { version: Some(version), ..self }
+    }
+
+    /// Whether this process runs the old one of the cluster's two `versions`.
+    ///
+    /// # Panics
+    /// If the cluster has no `versions`, or if the caller is not the function that builds the node.
+    #[must_use]
+    #[track_caller]
+    pub fn is_old_version(&self) -> bool {
+        let has_versions = self.system.system.upgrades.is_some();
+        assert!(has_versions, "the cluster has only one version; add `.versions(..)` to it");
+        let version = self.version.expect("only the function that builds a node has its version");
+        version == INITIAL_VERSION
     }
 
     /// The node's id. Ids count from 0, through all kinds in the order in which they were added.

@@ -8,7 +8,7 @@ use crate::node::incident::{Incident, IncidentKind};
 use crate::node::intervention::PutError;
 use crate::node::note::{CallStage, Note, NoteKind, SocketUse};
 use crate::trace::{
-    CommandEnd, DamageKind, DamagedFile, Endpoint, Event, Fact, InterventionResult, LinkSet,
+    CommandEnd, DamageKind, DamagedFile, Endpoint, Event, Fact, HELLO, InterventionResult, LinkSet,
     LossReason, Milestone, Stop,
 };
 use crate::words::debug::rust_name;
@@ -103,6 +103,12 @@ impl Words<'_> {
             Fact::Wiped => "gets an empty disk".into(),
             Fact::DiskSuspect => "has a disk that may lose data from now on".into(),
 
+            Fact::Sent { to, kind: HELLO, .. } => {
+                format!("opens a connection to {}", self.endpoint(*to))
+            }
+            Fact::Delivered { from, kind: HELLO, .. } => {
+                format!("has a new connection to {} (`Up`)", self.endpoint(*from))
+            }
             Fact::Sent { to, kind, .. } => {
                 format!("sends {} to {}", message(kind), self.endpoint(*to))
             }
@@ -121,7 +127,7 @@ impl Words<'_> {
             }
             Fact::Acted(action) => format!("takes the action {action}"),
             Fact::LinkDown { peer } => {
-                format!("notices that its connection to {} is broken", self.node(*peer))
+                format!("notices that its connection to {} is broken (`Down`)", self.node(*peer))
             }
 
             fact if fact.is_deferred_work() => "runs".into(),
@@ -342,7 +348,7 @@ pub const fn loss_reason(reason: LossReason) -> Option<&'static str> {
     Some(match reason {
         LossReason::Loss => return None,
         LossReason::Cut => "the link is cut",
-        LossReason::CutInFlight => "the link was cut on the way",
+        LossReason::CutInFlight => "its link or connection broke on the way",
         LossReason::QueueFull => "the link's queue is full",
         LossReason::Damaged => "it was damaged on the way",
         LossReason::ReceiverDown => "the receiver is down",

@@ -17,7 +17,7 @@ use elara_base::trace::{Event, Fact, Milestone};
 use elara_base::words::{format_duration, join_list};
 
 use crate::checker_set::BuiltInChecker;
-use crate::invariant::{Inspection, StateDump};
+use crate::invariant::{Inspection, StateDump, with_clock_of};
 use crate::run_state::RunState;
 use crate::{Awaited, Verdict, Violation, ViolationKind};
 
@@ -63,14 +63,15 @@ impl GrowthChecker {
         stuck.map(|(node, mark)| (*node, mark.value))
     }
 
-    /// Calls the measure. As with any invariant, its panic is a violation.
+    /// Calls the measure, with the node's clocks. As with any invariant, its panic is a violation.
     fn measure_of(
         &self,
         node: NodeId,
         memory: &dyn Any,
         inspection: &Inspection<'_>,
     ) -> Result<Option<u64>, Violation> {
-        catch_unwind(AssertUnwindSafe(|| (self.measure)(memory))).map_err(|panic| {
+        let measure = || with_clock_of(inspection.world, node, || (self.measure)(memory));
+        catch_unwind(AssertUnwindSafe(measure)).map_err(|panic| {
             let said = panic_text(&*panic);
             let message = format!("`{}` panics for {node}: {said}", self.name);
             let violation = Violation::new(inspection.moment.at, message).quoting(said);

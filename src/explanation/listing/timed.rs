@@ -17,7 +17,7 @@ use elara_base::trace::{Event, Fact, FaultKind, Milestone, Stage};
 use elara_base::words::{format_duration, with_thousands_separators};
 use elara_run::report::ViolationReport;
 
-use crate::listing::{ListedSteps, describe_effects, is_from_itself};
+use crate::listing::{ListedSteps, describe_effects, is_from_itself, is_link_change};
 use crate::render::Renderer;
 use crate::selection::{Selection, decisive_event, is_election};
 use crate::step::{ExplanationStep, StepSource};
@@ -78,7 +78,13 @@ pub(super) fn inputs(
         .filter_map(|event| Some((event, kind_of(event, renderer)?)))
         .collect();
     drop_silent_ticks(&mut inputs, &sending_inputs, renderer);
-    inputs.retain(|&input| !is_from_itself(input.0) || has_changed_state(input, renderer));
+    // Each pair of nodes has links, so only those changes are shown on which a node acts.
+    let is_quiet_link = |event: &Event| {
+        is_link_change(event) && !sending_inputs.contains(&event.number) && event.number + 1 < end
+    };
+    inputs.retain(|&input| {
+        !(is_from_itself(input.0) || is_quiet_link(input.0)) || has_changed_state(input, renderer)
+    });
 
     let numbers = |is_wanted: fn(&Event) -> bool| -> Vec<u64> {
         events.iter().filter(|event| is_wanted(event)).map(|event| event.number).collect()
@@ -183,19 +189,23 @@ fn drop_silent_ticks(
     });
 }
 
-/// The kind of an event, if it is a message of a node, a timer, or an action of the load.
+/// The kind of an event, if it is a message of a node, a change of a link, a timer, or an action of
+/// the load.
 fn kind_of<'a>(event: &Event, renderer: &Renderer<'a>) -> Option<InputKind<'a>> {
     let node = event.node?;
     let plain = InputKind { node, peer: None, name: "", is_lost: false };
     match event.fact {
         Fact::Delivered { from, kind, .. }
-            if renderer.is_between_nodes(event) || is_from_itself(event) =>
+            if renderer.is_between_nodes(event)
+                || is_from_itself(event)
+                || is_link_change(event) =>
         {
             Some(InputKind { peer: Some(from.0), name: kind, ..plain })
         }
         Fact::Lost { to, kind, .. } if renderer.is_between_nodes(event) => {
             Some(InputKind { peer: Some(to.0), name: kind, is_lost: true, node })
         }
+        Fact::LinkDown { peer } => Some(InputKind { peer: Some(peer.0), ..plain }),
         Fact::TimerFired { .. } => {
             // A timer's name is the first word of its `Debug` text.
             let text = renderer.run.recording.texts.get(&event.number)?;

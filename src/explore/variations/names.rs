@@ -6,6 +6,7 @@
 
 use elara_base::node::variant::timer_kind;
 use elara_base::primitives::names::interned;
+use elara_base::trace::HELLO;
 use elara_base::words::join_list;
 use elara_run::options::RunOptions;
 use elara_run::report::{Exposure, RunReport};
@@ -13,7 +14,7 @@ use elara_run::systems::System;
 use elara_run::{RunError, has_action, run_on};
 use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::steps::plan::{MessageClass, MessageName, SYNC_WORK, Step};
-use elara_simulation::world::fault::{ConcreteFault, HELLO, MessageFault};
+use elara_simulation::world::fault::{ConcreteFault, MessageFault};
 
 /// The seeds in which a name must be missing.
 const SEEDS: u64 = 256;

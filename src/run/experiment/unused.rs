@@ -1,6 +1,7 @@
 //! The statements of a user's cluster that have no effect in a scenario, and the common ones that
 //! it lacks. A test and a sweep print them as "Not tested".
 
+use elara_base::primitives::random::Probability;
 use elara_base::system::survived::{Fault, INJECTED, swarm_kinds};
 use elara_base::system::{DefaultClients, OptionKind, SessionSupport, SwarmKind};
 use elara_base::trace::FaultKind;
@@ -44,7 +45,24 @@ pub fn not_tested(scenario: &Scenario) -> Vec<Omission> {
     omissions.extend(missing_clients(scenario));
     omissions.extend(unjudged_answers(scenario));
     omissions.extend(missing_changes(scenario));
+    omissions.extend(undamaged_messages(scenario));
     omissions
+}
+
+/// The corruption that a scenario states for the messages of Rust nodes, which are values.
+pub(crate) fn undamaged_messages(scenario: &Scenario) -> Option<Omission> {
+    let network = &scenario.network;
+    let faults = scenario.faults.iter().map(|scheduled| &scheduled.fault);
+    let of_faults =
+        faults.chain(scenario.nemesis.stated_faults()).filter_map(|fault| match fault {
+            ConcreteFault::Link(link) => link.change.corruption,
+            _ => None,
+        });
+    let of_regions = network.regions.iter().filter_map(|region| region.change.corruption);
+    let mut stated = of_faults.chain(of_regions).chain([network.link.corruption]);
+
+    let is_stated = scenario.has_own_nodes() && stated.any(|share| share > Probability::NEVER);
+    Omission::of(is_stated.then_some(Part::DamagedMessages), Reason::MessagesAreValues)
 }
 
 /// The omissions of a scenario with a swarm of these `entries`.

@@ -19,6 +19,9 @@ pub const NO_UPDATE: &str = "no update was acknowledged before the recovery phas
 
 const NO_FAULT: &str = "the nemesis injected no fault";
 
+const NO_STEP: &str = "the run could take no step: it had no message, request or action, and no \
+    timer within reach; if the nodes have long timers, raise `duration`";
+
 /// Adds a reason for each gap: coverage points that were not reached, checkers that could not
 /// decide or are required but vacuous, unbound roles, faults that had no effect, and missing final
 /// reads.
@@ -119,6 +122,10 @@ pub fn why_no_update(
 
 /// Explains why no random fault took effect, by saying what prevented the first one.
 pub fn why_no_fault(scenario: &Scenario, overview: &Overview) -> String {
+    if overview.played.steps.is_some() {
+        return NO_STEP.to_owned();
+    }
+
     let first = (0..)
         .zip(scenario.faults.iter().chain(&overview.played.faults))
         // Only random faults can be held back.

@@ -94,6 +94,11 @@ impl Client {
         }
     }
 
+    /// Replaces the `limit` of [`begin_recovery`](Self::begin_recovery) with a longer one.
+    pub const fn raise_limit(&mut self, limit: Duration) {
+        self.recovery.as_mut().expect("only the recovery phase has a limit").limit = limit;
+    }
+
     /// Gives the client its share of the final reads, or a test update. It first finishes the
     /// operations that it has begun.
     pub fn assign(&mut self, task: Task, now: Instant, actions: &mut Vec<Action>) {

@@ -13,7 +13,7 @@ use elara_base::node::INITIAL_VERSION;
 use elara_base::node::host::Input;
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::names::interned;
+use elara_base::primitives::names::{NEXT_VERSION, interned};
 use elara_base::trace::{Fact, Stop};
 
 use crate::faults::{FIRST_UPGRADE_STREAM, FaultId, FaultState};
@@ -140,7 +140,7 @@ impl Simulation {
         let versions = match self.options.server_kind(node) {
             Some(kind) => kind.version_names().map(interned).collect(),
             None if upgrade.version.is_some() => return upgrade.version,
-            None => vec![INITIAL_VERSION, Upgrade::NEXT_VERSION],
+            None => vec![INITIAL_VERSION, NEXT_VERSION],
         };
 
         let installed = self.machines[node.index()].installed_version;

@@ -3,6 +3,9 @@
 //! Load can hide a divergence, because new updates repair old losses. Rest can hide starvation,
 //! because a retransmission that each update postpones then happens. So half of the seeds begin the
 //! load as soon as the faults end, and the others let the nodes converge first.
+//!
+//! A stall may last for a long limit, so the load slows down once nothing grows. It stays faster
+//! than the nodes' next timer, which each update may postpone.
 
 use std::time::Duration;
 
@@ -29,6 +32,14 @@ const PACE_MIN: Duration = Duration::from_micros(1);
 /// The measures are taken after one of these numbers of timeouts. By then, the work from before the
 /// load is done, which would pass for progress.
 const LEAD_TIMEOUTS: [u32; 4] = [5, 5, 5, 25];
+
+/// The load slows down if a measure has not grown after this many actions of each node. A pause is
+/// then at most the time since, divided by [`SLOWDOWN_DIVISOR`].
+const FULL_PACE_ACTIONS: u32 = 1_200;
+const SLOWDOWN_DIVISOR: u32 = 16;
+
+/// A node gets at least this many actions until the next timer is due.
+const ACTIONS_PER_TIMER: u32 = 4;
 
 /// A node's action is drawn at most this often, until one is not disruptive.
 const DRAWS_MAX: u32 = 16;
@@ -68,9 +79,10 @@ impl Simulation {
     /// Gives a node its next action, and queues the one after it. A node that is busy or left out
     /// gets none, so the load never builds up a backlog of inputs.
     pub(crate) fn on_load_due(&mut self, node: NodeId) {
-        let Some(Load { random, pace, cause, .. }) = &mut self.recovery.load else { return };
+        let Some(pace) = self.load_pace() else { return };
+        let Load { random, cause, .. } = self.recovery.load.as_mut().expect("it has a pace");
         let cause = *cause;
-        let pause = *pace / 2 + Duration::from_nanos(random.below(pace.as_nanos() as u64));
+        let pause = pace / 2 + Duration::from_nanos(random.below(pace.as_nanos() as u64));
         self.queue.push(self.now + pause, QueuedEvent::Load(node));
 
         let is_live = self.observer.outcome.health.live_since(node).is_some();
@@ -91,6 +103,19 @@ impl Simulation {
         self.deliver_input(node, cause, Input::Action(action));
     }
 
+    /// The mean time until a node's next action; `None` if the load has ended.
+    fn load_pace(&self) -> Option<Duration> {
+        let &Load { pace, lead, .. } = self.recovery.load.as_ref()?;
+        let age = self.now.since(self.recovery.step_began);
+        let slow = age.saturating_sub(pace * FULL_PACE_ACTIONS) / SLOWDOWN_DIVISOR;
+        if lead.is_some() || slow <= pace {
+            return Some(pace);
+        }
+
+        let timers = self.timer_waits().map(|wait| wait / ACTIONS_PER_TIMER);
+        Some(timers.fold(slow, Duration::min).max(pace))
+    }
+
     /// Advances [`RecoveryStep::Load`](super::RecoveryStep::Load).
     pub(super) fn await_growth(&mut self) {
         let age = self.now.since(self.recovery.step_began);
@@ -102,7 +127,7 @@ impl Simulation {
             // The limit counts from here.
             self.recovery.step_began = self.now;
         } else if lead.is_none()
-            && (age >= self.options.recovery || !self.observer.checkers.awaits_growth(self.now))
+            && (age >= self.recovery.limit || !self.observer.checkers.awaits_growth(self.now))
         {
             self.end_load();
             self.next_step();

@@ -10,9 +10,15 @@ use elara_base::primitives::time::Instant;
 
 use crate::steps::strategy::StepStrategy;
 
-/// The most virtual time that the scheduler lets pass for timers. Waiting costs nothing, but a node
-/// that backs off meanwhile may need as long again to recover.
-pub const SCHEDULED_TIME_MAX: Duration = Duration::from_secs(600);
+/// The most virtual time that the scheduler lets pass for timers, in a scenario with this
+/// `duration`. Waiting costs nothing, but a node that backs off meanwhile may need as long again to
+/// recover.
+#[must_use]
+pub fn scheduled_time_max(duration: Duration) -> Duration {
+    const USUAL: Duration = Duration::from_secs(600);
+    const DURATIONS: u32 = 10;
+    USUAL.max(duration.saturating_mul(DURATIONS))
+}
 
 /// The name by which steps refer to a node's background syncs.
 pub const SYNC_WORK: &str = "fsync";

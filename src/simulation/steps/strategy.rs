@@ -104,6 +104,14 @@ impl MoveWeights {
         ])
     }
 
+    /// The weights for a short run. It has fewer deliveries between its other moves, so that its
+    /// few actions still overlap each other and its faults.
+    pub(crate) fn denser(mut self, random: &mut Stream) -> Self {
+        let (_, deliveries) = &mut self.0[0];
+        *deliveries /= random.one_of(&[1, 4, 16]);
+        self
+    }
+
     pub(crate) fn draw(&self, random: &mut Stream) -> Move {
         choose(random, &self.0)
     }

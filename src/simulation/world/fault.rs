@@ -23,7 +23,7 @@ pub use crate::world::fault::traits::{
     ClockEffect, DataEffect, FaultClass, FaultEnd, FaultRole, FaultTraits, LinkHarm, ProcessEffect,
     RepairDelay,
 };
-pub use crate::world::fault::trigger::{EventFilter, HELLO, Trigger};
+pub use crate::world::fault::trigger::{EventFilter, Trigger};
 use crate::world::path_pattern::{compile, visible_path};
 
 /// The maximum number of changes of the members, and of commands of administrators, that have begun
@@ -469,10 +469,6 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
-    /// The only version besides the initial one, unless the nodes are real servers, whose kinds
-    /// list their own.
-    pub const NEXT_VERSION: &'static str = "next";
-
     /// An upgrade of `target` to the next version, with the default times.
     #[must_use]
     pub const fn of(target: Target) -> Self {

@@ -10,4 +10,8 @@ mod equal_conditions;
 mod explicit;
 #[cfg(unix)]
 mod disk_conformance;
+mod adaptive_timeouts;
+mod connections;
+mod invariant_questions;
+mod versions_and_bytes;
 mod default_limits;

@@ -34,6 +34,10 @@ pub struct CommittedLog {
     durable: ByNode<Position>,
     /// The commit index and the end of each node's log at its last check.
     checked: ByNode<(u64, Position)>,
+    /// The process of each node at that check, and its term if it led.
+    leaders: ByNode<(u64, Option<u64>)>,
+    /// The term and the last index of each leader that has crashed and restarted.
+    crashed_leaders: Vec<Position>,
     /// The last read that each node had begun at that check.
     last_reads: ByNode<u64>,
     /// For each read, the last entry that was committed when it began.
@@ -54,6 +58,11 @@ impl CommittedLog {
         let id = raft.id as usize;
         self.durable[id] = self.durable[id].max(peer.durable);
         self.check_reads(peer)?;
+
+        if self.leaders[id].0 != peer.seed {
+            self.crashed_leaders.extend(self.log_of_leader(raft.id));
+        }
+        self.leaders[id] = (peer.seed, peer.leads().then_some(raft.term));
 
         let now = (raft.raft_log.committed, peer.node.store().last());
         let before = std::mem::replace(&mut self.checked[id], now);
@@ -128,7 +137,9 @@ impl CommittedLog {
             let (_, written) = self.checked[id as usize];
             self.durable[id as usize] >= needed || (written >= needed && is_down(id))
         });
-        if !raft.prs().has_quorum(&holders.iter().copied().collect()) {
+        if !raft.prs().has_quorum(&holders.iter().copied().collect())
+            && (raft.state == StateRole::Leader || !self.may_have_missed_commit(is_down))
+        {
             return Err(format!(
                 "n{} commits {:?} in term {}, but it is durable only on {}",
                 raft.id,
@@ -138,6 +149,20 @@ impl CommittedLog {
             ));
         }
         Ok(())
+    }
+
+    /// Whether a leader may have committed the last entry in a step that its crash has hidden. Only
+    /// that leader's members and term could judge it, and not those of a node that learns of it.
+    fn may_have_missed_commit(&self, is_down: impl Fn(u64) -> bool) -> bool {
+        let down = ids_where(is_down).into_iter().filter_map(|id| self.log_of_leader(id));
+        let mut logs = down.chain(self.crashed_leaders.iter().copied());
+        logs.any(|log| log.term >= self.last.term && log.index >= self.last.index)
+    }
+
+    /// The term and the last index of a node, if it led at its last check.
+    fn log_of_leader(&self, id: u64) -> Option<Position> {
+        let ((_, term), (_, written)) = (self.leaders[id as usize], self.checked[id as usize]);
+        Some(Position { term: term?, index: written.index })
     }
 }
 

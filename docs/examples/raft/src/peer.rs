@@ -120,8 +120,8 @@ pub struct Peer<M: StateMachine> {
     forwarded_reads: BTreeSet<u64>,
     last_ready: u64,
     ticks: u64,
-    /// The source of its election timeouts.
-    seed: u64,
+    /// The source of its election timeouts. It also tells the processes of a node apart.
+    pub seed: u64,
 }
 
 impl<M: StateMachine> Peer<M> {

@@ -23,6 +23,9 @@ use crate::primitives::time::LocalTime;
 /// Reads the generation and the role of a node from its state.
 pub type RoleOf<N> = fn(&N) -> (u64, Role);
 
+/// Builds the node with an id, in a version.
+type Factory<N> = dyn Fn(NodeId, &'static str) -> N;
+
 /// A [kind](timer_kind) of timer that was set, and how often it has fired.
 pub type TimerCount = (&'static str, u64);
 
@@ -31,7 +34,7 @@ pub type TimerCount = (&'static str, u64);
 /// The methods are those of [`Host`](super::Host).
 #[expect(missing_docs, clippy::missing_errors_doc, reason = "`Host` documents the methods")]
 pub trait AnyProcesses<M> {
-    fn start(&mut self, node: NodeId);
+    fn start(&mut self, node: NodeId, version: &'static str);
     fn stop(&mut self, node: NodeId);
     fn kill(&mut self, node: NodeId);
     fn take_orphans(&mut self, node: NodeId) -> Vec<Box<dyn Orphan<M>>>;
@@ -68,7 +71,7 @@ pub struct Processes<N: Node> {
     pub timer_counts: Option<Vec<TimerCount>>,
     actions: Option<RefCell<Actions<N>>>,
     kernel: Option<KernelAccess<N>>,
-    factory: Box<dyn Fn(NodeId) -> N>,
+    factory: Box<Factory<N>>,
     /// By node id. The entries of other kinds stay empty.
     by_node: Vec<Process<N>>,
     /// The messages and timers of the running handler.
@@ -91,9 +94,9 @@ struct Process<N: Node> {
 }
 
 impl<N: Node> Processes<N> {
-    /// Nodes that are down. `factory` builds a node at each of its starts.
+    /// Nodes that are down. `factory` builds a node at each of its starts, in the given version.
     #[must_use]
-    pub fn new(factory: impl Fn(NodeId) -> N + 'static) -> Self {
+    pub fn new(factory: impl Fn(NodeId, &'static str) -> N + 'static) -> Self {
         Self {
             role_of: None,
             group: GroupId(0),
@@ -131,11 +134,11 @@ impl<N: Node> Processes<N> {
 }
 
 impl<N: Node> AnyProcesses<N::Message> for Processes<N> {
-    fn start(&mut self, node: NodeId) {
+    fn start(&mut self, node: NodeId, version: &'static str) {
         while self.by_node.len() <= node.index() {
             self.by_node.push(Process { node: None, timers: TimerKeys::default(), role: None });
         }
-        self.by_node[node.index()].node = Some((self.factory)(node));
+        self.by_node[node.index()].node = Some((self.factory)(node, version));
     }
 
     fn stop(&mut self, node: NodeId) {

@@ -10,11 +10,11 @@ use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::index::TraceIndex;
-use elara_base::trace::{Event, Fact, FaultKind, Stop};
+use elara_base::trace::{Event, Fact, FaultKind, HELLO, Stop};
 use elara_run::report::RunReport;
 use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::steps::plan::{Firings, MessageName, Step, first_word};
-use elara_simulation::world::fault::{ConcreteFault, HELLO};
+use elara_simulation::world::fault::ConcreteFault;
 
 /// Orders the steps: the number of the event after which a step belongs, and that of its own event.
 type SortKey = (u64, u64);

@@ -8,7 +8,7 @@
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 
-use crate::steps::plan::{Firings, SCHEDULED_TIME_MAX, Step};
+use crate::steps::plan::{Firings, Step, scheduled_time_max};
 use crate::steps::scheduler::{Reaction, Scheduler};
 use crate::steps::timers::{HeldTimer, SILENT_TICKS_MAX};
 
@@ -111,7 +111,8 @@ impl Scheduler<'_, '_> {
     /// of the run's remaining time.
     fn timers_of(&self, node: NodeId) -> impl Iterator<Item = HeldTimer> {
         let now = self.stepper.simulation.now;
-        let remaining = SCHEDULED_TIME_MAX.saturating_sub(now.since(Instant::ZERO));
+        let remaining = scheduled_time_max(self.stepper.simulation.options.duration)
+            .saturating_sub(now.since(Instant::ZERO));
         let latest = now + remaining / WAIT_DIVISOR;
         self.stepper.timers_of(node).filter(move |timer| timer.deadline <= latest)
     }

@@ -2,7 +2,7 @@
 
 use elara_base::node::disk::DiskAction;
 use elara_base::primitives::ids::NodeId;
-use elara_base::trace::Fact;
+use elara_base::trace::{Fact, HELLO};
 
 use crate::world::cluster::NodeName;
 
@@ -54,17 +54,13 @@ pub enum EventFilter {
     File(&'static str, Option<DiskAction>),
 }
 
-/// The type of the message that opens a connection.
-pub const HELLO: &str = "hello";
-
 impl Trigger {
     /// Whether [`Trigger::Action`] counts this event of the trace: a disk operation or a sent
-    /// message. The hello that opens a connection comes from the simulator, and does not count. Its
-    /// digest of 0 tells it from a node's own message of that name.
+    /// message. The hello that opens a connection comes from the simulator, and does not count.
     #[must_use]
     pub fn is_action(fact: &Fact) -> bool {
         match fact {
-            Fact::Sent { kind: HELLO, digest: 0, .. } => false,
+            Fact::Sent { kind: HELLO, .. } => false,
             Fact::Sent { .. } | Fact::Disk { .. } => true,
             _ => false,
         }
