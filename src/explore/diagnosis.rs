@@ -277,8 +277,13 @@ impl<'a> LossCause<'a> {
             let mut delayed = losses::with_only(&self.scenario, losses);
             let failure = losses::power_failure(&mut delayed, first.fault).expect("it has losses");
             let delay = Duration::from_micros(micros);
-            failure.restart =
-                failure.restart.map(|down| Distribution::Constant(down.upper_bound() + delay));
+            failure.restart = failure.restart.map(|downtime| match downtime {
+                // The nodes keep their order, which the failure may need besides the losses.
+                Distribution::Uniform(low, high) if !losses.is_empty() => {
+                    Distribution::Uniform(low + delay, high + delay)
+                }
+                _ => Distribution::Constant(downtime.upper_bound() + delay),
+            });
             self.trials.fails(&delayed)
         };
 

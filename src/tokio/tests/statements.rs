@@ -13,7 +13,7 @@ use elara::explore::{Seeds, SweepOptions};
 use elara::node::{Context, LinkState, Machine, Node, NodeConfig, NodeId, Reply, Request};
 use elara::run::{RunOptions, RunReport, run_on};
 use elara::scenario::Scenario;
-use elara::system::{AtMost, Fault, System};
+use elara::system::{AtMost, Fault, System, Upgrades};
 use elara::{Cluster, Nodes, workload};
 use elara_explore::sweep::{SweepObserver, search};
 use elara_tokio::claims::cover;
@@ -29,8 +29,9 @@ const NO_STATEMENTS: [&str; 6] = ["of", "new", "service", "scenario", "expect_ok
 
 /// The statements that act on the code of the nodes or on the text of reports. No scenario has a
 /// key that could override them, and other tests hold their effects.
-const BESIDE_SCENARIOS: [&str; 8] = [
+const BESIDE_SCENARIOS: [&str; 9] = [
     "message_size",
+    "show_message",
     "generation_name",
     "named",
     "view",
@@ -319,6 +320,14 @@ fn rows_of_nodes() -> Vec<Row> {
         Row {
             service: Some(|| idle_service().store("s3", || cover("stored"))),
             ..row("store", Effect::Reaches(&["stored"]))
+        },
+        Row {
+            nodes: Some(|| {
+                let nodes =
+                    observing(3, |config| if config.is_old_version() { "old" } else { "new" });
+                cluster_of(nodes).versions(Upgrades::OneWay)
+            }),
+            ..row("versions", Effect::Reaches(&["new"]))
         },
         Row {
             nodes: Some(|| cluster().ordered_links()),

@@ -156,7 +156,8 @@ fn so_does_a_destructor_or_an_invariant() {
         let worker = Worker;
         move |_| size_of_val(&worker) as u64
     });
-    cluster.always("waits", |_| time_out()).set("nemesis=[]").expect_ok(1..=2);
+    let cluster = cluster.always("waits", |nodes| nodes.with_clock_of(NodeId(0), time_out));
+    cluster.set("nemesis=[]").expect_ok(1..=2);
 }
 
 #[test]

@@ -216,7 +216,7 @@ fn a_connection_keeps_its_order_and_loses_messages_only_when_it_breaks() {
             let Fact::Delivered { from, number, kind } = event.fact else { continue };
             let next = expected.insert((from, event.node), number + 1).unwrap_or(0);
             assert!(
-                number == next || (number > next && kind == "hello"),
+                number == next || (number > next && kind == elara_base::trace::HELLO),
                 "seed {}: {event:?}",
                 run.seed
             );

@@ -674,8 +674,8 @@ fn faults_meet_nodes_that_act_once_an_hour_or_the_summary_says_that_they_have_no
     };
     assert_says(&failure_of(|| pollers(1).expect_ok(1..=64)), "`answers` has not grown");
 
-    let daily = pollers(24);
-    let tested = summary(&daily, &daily.scenario(), 16);
+    let monthly = pollers(30 * 24);
+    let tested = summary(&monthly, &monthly.scenario(), 16);
     assert_says(&tested, "no timer until the faults had ended");
 }
 
