@@ -3,6 +3,7 @@
 mod branches;
 mod causes;
 mod chains;
+mod chance;
 mod crash_points;
 mod crash_states;
 mod fixes;

@@ -1,5 +1,7 @@
 //! The recovery phase waits for timeouts that our faults have lengthened, and still finds a stall.
 
+#![expect(clippy::disallowed_types, reason = "the nodes read their simulated clocks")]
+
 use std::time::Instant;
 
 use elara::prelude::*;

@@ -1,5 +1,7 @@
 //! The questions of an invariant beyond the nodes' memory: their clocks, and whether they rest.
 
+#![expect(clippy::disallowed_types, reason = "the nodes read their simulated clocks")]
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
