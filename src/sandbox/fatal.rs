@@ -149,21 +149,23 @@ impl Watch {
         static REPORTING: Mutex<()> = Mutex::new(());
         let _lock = REPORTING.lock();
 
-        let output = &mut unlocked_stderr();
+        // One write for each part, because another run may print its own end meanwhile.
+        let mut output = unlocked_stderr();
+        let mut print = |text: String| _ = output.write_all((text + "\n").as_bytes());
         let activity = wait_for(&self.activity);
         let subject = Subject { activity, node_names: sandbox.node_names };
-        _ = writeln!(output, "\nerror: with seed {}, {subject} {fatality}", sandbox.seed);
+        print(format!("\nerror: with seed {}, {subject} {fatality}", sandbox.seed));
 
         for panic in activity.iter().flat_map(|activity| &activity.panics).take(PANICS_SHOWN) {
-            _ = writeln!(output, "It had {panic}");
+            print(format!("It had {panic}"));
         }
-        _ = writeln!(output, "The process cannot go on, so this run is not shrunk.");
-        _ = writeln!(output, "{}", (sandbox.last_words)());
+        print("The process cannot go on, so this run is not shrunk.".to_owned());
+        print((sandbox.last_words)());
 
         let backtrace = activity.and_then(|_| wait_for(&self.backtrace));
         let frames = backtrace.map(|all| own_frames(&all.to_string())).unwrap_or_default();
         if !frames.is_empty() {
-            _ = writeln!(output, "Backtrace:\n  {}", frames.join("\n  "));
+            print(format!("Backtrace:\n  {}", frames.join("\n  ")));
         }
 
         // `exit` may be the call that is in progress, and cannot be entered twice.
