@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use elara_base::system::survived::{Fault, swarm_kinds};
 use elara_base::system::{
-    Ablation, Assumption, Author, DefaultClients, Description, KnownBug, NodeKind, OptionKind,
+    Ablation, Assumption, DefaultClients, Description, KnownBug, NodeKind, OptionKind,
     OptionSchema, SwarmKind,
 };
 use elara_checkers::Checker;
@@ -86,7 +86,13 @@ impl Definition {
     /// A cluster without any kind of node. `of_host` is the host's part of its description.
     #[must_use]
     pub fn new(of_host: Description, survives: &[Fault]) -> Self {
-        let description = Description { author: Author::Builder, kinds: Vec::new(), ..of_host };
+        let description = Description {
+            has_default_scenario: true,
+            lists_omissions: true,
+            kinds: Vec::new(),
+            survives: Vec::new(),
+            ..of_host
+        };
         let mut definition = Self {
             description: Arc::new(description),
             invariants: Vec::new(),
@@ -190,14 +196,19 @@ impl Definition {
     /// Adds checkers to those that the cluster promises.
     #[track_caller]
     pub fn promise(&mut self, checkers: &[&'static str]) {
-        self.edit().promises.get_or_insert_default().extend(checkers);
+        let description = self.edit();
+        description.promises.get_or_insert_default().extend(checkers);
+        description.promises_replace_level = true;
     }
 
     #[track_caller]
     pub fn add_fault_point(&mut self, name: &'static str) {
-        let points = &mut self.edit().fault_points;
-        if !points.contains(&name) {
-            points.push(name);
+        let Description { fault_points, survives, .. } = self.edit();
+        if fault_points.is_empty() {
+            survives.push(SwarmKind::Point);
+        }
+        if !fault_points.contains(&name) {
+            fault_points.push(name);
         }
     }
 
@@ -237,6 +248,7 @@ impl Definition {
         assert!(!is_empty, "`{name}` has no value; a limit is at least 1, and a choice has a word");
 
         let about = "a setting that the seeds vary";
+        self.edit().drawn_options.push(name);
         self.edit().options.push(OptionSchema { name, kind, about, exceeds: &[] });
     }
 

@@ -2,8 +2,7 @@
 //!
 //! Checkers, nemesis, sweeps, the schema of scenario files and `elara explain` read only a
 //! [`Description`]. The shipped systems write theirs by hand, and each call of the builder
-//! `elara::Cluster` edits one. Where the two are treated differently, the code asks for the
-//! [`Author`].
+//! `elara::Cluster` edits one. No code asks who has written it.
 //!
 //! The node factory gets a [`SystemConfig`]: the options from the scenario, and the patterns that
 //! are off.
@@ -61,10 +60,21 @@ pub struct Description {
     pub name: &'static str,
     /// The system, in a sentence.
     pub about: &'static str,
-    /// Who has written it.
-    pub author: Author,
+    /// Whether its code is part of elara, so that elara's version tells whether it has changed.
+    pub ships_with_elara: bool,
+    /// Whether it has no functions but those that it lists, and no checkers of its own. Any other
+    /// name in a scenario is then a mistake.
+    pub has_closed_names: bool,
+    /// Whether the description implies a whole scenario, from which others take the keys they lack.
+    pub has_default_scenario: bool,
+    /// Whether summaries list the statements that no run has tested, with the builder's calls.
+    pub lists_omissions: bool,
+    /// The facts from which its failures are explained.
+    pub explained_by: ExplainedBy,
     /// The options that a scenario can set.
     pub options: Vec<OptionSchema>,
+    /// The options that each seed draws, unless the scenario states them.
+    pub drawn_options: Vec<&'static str>,
     /// Client functions that the system defines, besides `read`, `write` and so on. If empty, a
     /// scenario may use any name. The names of built-in functions, such as `append`, `transfer` and
     /// `send`, are rejected.
@@ -110,6 +120,8 @@ pub struct Description {
     /// to check, the run is *unknown*. With `None`, the usual guarantees are checked as far as the
     /// run allows.
     pub promises: Option<Vec<&'static str>>,
+    /// Whether its promises replace the default consistency level of any workload.
+    pub promises_replace_level: bool,
     /// The checkers of invariants that are specific to this design. They check a run if it has
     /// claims of their kind. (Checkers of invariants that every design must keep always run; do not
     /// list them.)
@@ -118,8 +130,7 @@ pub struct Description {
     /// them.
     pub relies_on: Vec<Assumption>,
     /// The kinds of faults that it must survive. A swarm draws only these, unless the scenario
-    /// names other kinds. If there are none, and no builder has written the description, it
-    /// survives all that are common on its host.
+    /// names other kinds.
     pub survives: Vec<SwarmKind>,
     /// The fault points in the code of its nodes: see
     /// [`Machine::fault_point`](crate::node::context::Machine::fault_point).
@@ -158,17 +169,14 @@ pub enum DefaultClients {
     Functions(&'static [&'static str]),
 }
 
-/// The author of a [`Description`].
+/// The facts from which the failures of Rust nodes are explained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Author {
-    /// It describes one of the systems that are built from the patterns. elara knows all their
-    /// functions and checkers.
-    Book,
-    /// A user has stated it with the builder of a cluster. Its scenarios may leave out the system,
-    /// the nodes and the workload.
-    Builder,
-    /// It describes a host of real programs, or the nodes of one of elara's own tests.
-    Other,
+pub enum ExplainedBy {
+    /// Their claims, which tell the cause in a few steps. Their messages have names that say enough.
+    Claims,
+    /// Their messages, timers and states. A run in which they claim all steps of a replicated log
+    /// is explained by those claims all the same.
+    Messages,
 }
 
 /// The texts with which `elara explain`, reports and lessons present one of elara's own systems.
@@ -262,8 +270,13 @@ impl Description {
         Self {
             name,
             about: "A system that is built in code, by a user of the library.",
-            author: Author::Other,
+            ships_with_elara: false,
+            has_closed_names: false,
+            has_default_scenario: false,
+            lists_omissions: false,
+            explained_by: ExplainedBy::Messages,
             options: Vec::new(),
+            drawn_options: Vec::new(),
             functions: &[],
             arguments: &[],
             standard_functions: &functions::STANDARD,
@@ -284,9 +297,10 @@ impl Description {
             served_by: ServedBy::AnyNode,
             sessions: SessionSupport::None,
             promises: None,
+            promises_replace_level: false,
             invariants: &[],
             relies_on: vec![Assumption::FixedMembers],
-            survives: Vec::new(),
+            survives: SwarmKind::common_on(HostProfile::RUST_NODES),
             fault_points: Vec::new(),
             survives_lasting_cuts: false,
             staleness: |_, _| Duration::from_millis(500),
@@ -312,16 +326,15 @@ impl Description {
         called.iter().copied().filter(|name| !functions::STANDARD.contains(name))
     }
 
-    /// Whether a user has built it with the public builder.
+    /// Whether an explanation may list the messages, timers and states of its nodes.
     #[must_use]
-    pub fn is_built_by_user(&self) -> bool {
-        self.author == Author::Builder
+    pub fn shows_messages(&self) -> bool {
+        self.host.can_be_stepped() && self.explained_by == ExplainedBy::Messages
     }
 
-    /// Whether it comes with elara. Any other system may have its own functions and checkers.
-    #[must_use]
-    pub fn is_built_in(&self) -> bool {
-        self.author == Author::Book
+    /// Its options that seeds draw.
+    pub fn drawn(&self) -> impl Iterator<Item = &OptionSchema> {
+        self.options.iter().filter(|option| self.drawn_options.contains(&option.name))
     }
 
     /// The checkers that it promises by name.

@@ -422,6 +422,7 @@ const DELIVERED: u64 = 1 << 63;
 pub struct Trace {
     digest: Digest,
     last_number: u64,
+    classes: Interest,
     events: Option<Vec<Event>>,
     descriptions: SortedMap<u64, String>,
 }
@@ -443,6 +444,12 @@ impl Trace {
     #[must_use]
     pub const fn last_number(&self) -> u64 {
         self.last_number
+    }
+
+    /// The classes of its facts, except for messages and notes.
+    #[must_use]
+    pub const fn classes(&self) -> Interest {
+        self.classes
     }
 
     /// The number of kept events.
@@ -475,6 +482,7 @@ impl Trace {
             _ => {
                 self.fold_words([at.as_nanos(), origin]);
                 fact.hash(&mut self.digest);
+                self.classes = self.classes.and(fact.class());
             }
         }
         self.last_number

@@ -183,7 +183,7 @@ fn system_entry(system: &Description) -> ListEntry {
         text += &format!("\nCan be switched off: {}.", off.join(", "));
     }
 
-    if system.is_built_by_user() {
+    if system.has_default_scenario {
         text += &format!("\nIts default scenario is called `{}` too.", system.name);
     }
 

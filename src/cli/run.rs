@@ -63,7 +63,8 @@ impl Job<'_> {
 
     /// Whether the user's code runs inside this process.
     fn runs_user_code(&self) -> bool {
-        !self.system.description().host.has_processes && !self.system.description().is_built_in()
+        let description = self.system.description();
+        !description.host.has_processes && !description.ships_with_elara
     }
 
     /// Whether to explain a violation from the first run, instead of running again. A replay of the

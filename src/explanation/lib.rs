@@ -167,7 +167,7 @@ impl Explanation {
                 .map(|named| (named.invoked.request, transaction_number(transactions, named)))
                 .collect(),
             other_faults: selection.other_faults,
-            lists_inputs: run.overview.played.steps.is_some() || scenario.has_own_nodes(),
+            lists_inputs: run.overview.played.steps.is_some() || run.overview.shows_messages,
             other_inputs: 0,
             experiments: Vec::new(),
         };

@@ -18,6 +18,7 @@ use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
+use elara_base::system::ExplainedBy;
 use elara_base::trace::HELLO;
 use elara_base::trace::calls::TracedCall;
 use elara_base::trace::index::TracedOperation;
@@ -284,9 +285,8 @@ impl<'a> Renderer<'a> {
             return self.packet_text(index.event(number)?);
         }
 
-        // The messages of elara's own systems are long, and have names that say enough.
-        let is_named = overview.is_of_built_in_system() && overview.played.steps.is_none();
-        if is_named || !overview.host().can_be_stepped() {
+        let is_listed = overview.shows_messages || overview.played.steps.is_some();
+        if !is_listed || !overview.host().can_be_stepped() {
             return None;
         }
 
@@ -308,7 +308,7 @@ impl<'a> Renderer<'a> {
 
     /// A timer or deferred work as the node's code names it: `n1's timer Session(n2)`.
     fn timer_name(&self, fired: &Event) -> Option<String> {
-        if self.run.overview.is_of_built_in_system() {
+        if self.run.overview.description().explained_by == ExplainedBy::Claims {
             return None;
         }
 

@@ -103,7 +103,7 @@ pub fn add_diagnosis(
         absence.is_some_and(|absence| absence.exit_reason().is_some())
     };
     let is_stuck = violation.property.is_liveness() && !scenario.cluster.nodes().any(has_exited);
-    if is_stuck && scenario.has_own_nodes() {
+    if is_stuck && scenario.system.description.shows_messages() {
         return Ok(None);
     }
 

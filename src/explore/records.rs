@@ -131,7 +131,7 @@ pub fn with_present_sizes(
 /// The scenario that has found a recorded failure, if that was the default one of a user's cluster.
 fn default_origin(record: &ScenarioFile) -> Option<Scenario> {
     let system = &record.scenario.system.description;
-    (system.is_built_by_user() && record.scenario.name == system.name).then(|| record.origin())?
+    (system.has_default_scenario && record.scenario.name == system.name).then(|| record.origin())?
 }
 
 /// The record for a cluster whose default scenario has changed: it waits at least as long as that

@@ -560,6 +560,8 @@ struct Shrinker<'a> {
     original: &'a Scenario,
     runner: CandidateRunner<'a>,
     best: FailingRun,
+    /// Whether the original run is explained by its messages, and not by its claims.
+    shows_messages: bool,
     /// The number of seeds to try each candidate with.
     seeds: u64,
     /// The limit of `seeds`, whatever a pass asks for.
@@ -577,8 +579,16 @@ impl<'a> Shrinker<'a> {
         file_name: &'a str,
         options: &'a ShrinkOptions<'a>,
     ) -> Self {
-        let shrinker =
-            Self { original, runner, best, seeds: 1, seeds_max: u64::MAX, file_name, options };
+        let shrinker = Self {
+            original,
+            runner,
+            shows_messages: best.report.overview.shows_messages,
+            best,
+            seeds: 1,
+            seeds_max: u64::MAX,
+            file_name,
+            options,
+        };
         shrinker.show_progress();
         shrinker
     }

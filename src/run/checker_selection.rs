@@ -154,7 +154,7 @@ fn built_in_check(
             }
             false
         }
-        _ if property == FRESH_READS && is_promised && system.is_built_by_user() => true,
+        _ if property == FRESH_READS && is_promised && system.promises_replace_level => true,
         _ if property == FRESH_READS && allows_stale_reads(scenario) => false,
         // The model of the history does not know what an update of the user's own does.
         _ if !is_promised && system.own_functions().next().is_some() && assumes_a_model(name) => {
@@ -352,9 +352,9 @@ pub(super) fn voters(scenario: &Scenario, config: &SystemConfig) -> SortedSet<No
     }
 }
 
-/// The nodes of each kind but the first, in a user's cluster. Each kind may have its own state.
+/// The nodes of each kind but the first, except for real servers. Each kind may have its own state.
 pub(super) fn other_kinds(scenario: &Scenario) -> Vec<SortedSet<NodeId>> {
-    if !scenario.system.description.is_built_by_user() {
+    if scenario.system.deployment.is_some() {
         return Vec::new();
     }
     let further = scenario.cluster.kinds.iter().skip(1);

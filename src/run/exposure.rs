@@ -201,7 +201,7 @@ impl Exposure {
             has_no_clients: overview.clients.is_empty(),
             ..Self::default()
         };
-        if scenario.system.description.is_built_by_user() {
+        if scenario.system.description.lists_omissions {
             exposure.add_user_cluster_counts(scenario, outcome);
             exposure.add_declared_inputs(&scenario.system.description, &overview.health);
         }
@@ -239,7 +239,7 @@ impl Exposure {
     /// Notes which settings the nodes of a user's cluster have read in one run. The values of the
     /// others do not count. Nodes in other processes read their own copy.
     pub(crate) fn discount_unread_settings(&mut self, system: &Description, config: &SystemConfig) {
-        if !system.is_built_by_user() || system.host.has_processes {
+        if !system.lists_omissions || system.host.has_processes {
             return;
         }
 

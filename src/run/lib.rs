@@ -219,10 +219,18 @@ pub fn run_valid(
         return Err(RunError::new(format!("{problem}. {fix}")));
     }
 
+    // Claims cannot tell why an invariant is false, or why the nodes panic or are stuck.
+    report.overview.shows_messages |= system.description().shows_messages()
+        && report.violations.iter().any(|violation| needs_states(system, &violation.property));
     count_invariants(system, &mut report);
     note_missing_actions(system, load_began, &mut report);
     report.metrics.lost_writes = lost_writes(&report);
     Ok(RunReport { inputs: host.inputs, usage: host.usage, ..report })
+}
+
+/// Whether only the messages and states of the nodes can explain a violation of this property.
+fn needs_states(system: &dyn System, property: &Property) -> bool {
+    *property == PANIC || property.is_liveness() || system.properties().contains(property)
 }
 
 /// The mistake in the test that has ended a run. After a violation it may be a consequence of the
@@ -541,8 +549,8 @@ fn simulation_options(
     };
 
     let description = &scenario.system.description;
-    let explains_messages = description.has_wrapped_messages() || scenario.has_own_nodes();
-    let shows_states = options.keep_trace || (options.keep_events && scenario.has_own_nodes());
+    let explains_messages = description.has_wrapped_messages() || description.shows_messages();
+    let shows_states = options.keep_trace || (options.keep_events && description.shows_messages());
     let recording = if explains_steps || (shows_states && states_from.is_some()) {
         RecordingLevel::Snapshots
     } else if options.keep_trace || (options.keep_events && explains_messages) {

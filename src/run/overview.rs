@@ -11,6 +11,7 @@ use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::system::SystemConfig;
 use elara_base::trace::FaultKind;
+use elara_base::trace::Interest;
 use elara_base::words::format_duration;
 use elara_checkers::registry::{PANIC, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
@@ -233,7 +234,6 @@ fn waiting_evidence<'a>(
     overview: &'a Overview,
 ) -> impl Iterator<Item = Evidence> {
     let end = outcome.end;
-    let is_shipped = overview.is_of_built_in_system();
     overview.cluster.nodes().filter_map(move |node| {
         let waits = overview.waiting.iter().find(|(waiter, _)| *waiter == node);
         let observation = match (overview.health.absence(node, end), waits) {
@@ -246,8 +246,8 @@ fn waiting_evidence<'a>(
             // A healthy server is blocked too, so its waits prove nothing.
             (None, _) if overview.host().is_black_box() => return None,
             (None, Some((_, text))) if !text.is_empty() => Observation::Waits(text.into()),
-            // The messages of a user's nodes show what they do.
-            (None, _) if overview.host().can_be_stepped() && !is_shipped => return None,
+            // Their messages show what they do.
+            (None, _) if overview.description().shows_messages() => return None,
             (None, _) => Observation::Remark("does not report what it waits for".into()),
         };
         Some(Evidence { actor: Some(node.into()), ..observation.into() })
@@ -283,6 +283,10 @@ fn branch_periods(context: &RunContext<'_>, outcome: &Outcome) -> Vec<Range<Inst
     actions().zip(actions().skip(1).chain([end])).map(|(at, to)| at..to).collect()
 }
 
+/// The claims from which the steps of a replicated log can be told.
+const LOG_CLAIMS: [Interest; 4] =
+    [Interest::ELECTIONS, Interest::ENTRIES, Interest::COMMITS, Interest::APPLIED];
+
 /// Builds the overview. Large data is moved out of the outcome instead of being copied.
 fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     let scenario = context.scenario;
@@ -314,6 +318,8 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         answer_within: scenario.service_level.map(|level| level.within),
         disk_capacity: scenario.disk.capacity,
         views: disabled_patterns.flat_map(|pattern| pattern.views).copied().collect(),
+        shows_messages: scenario.system.description.shows_messages()
+            && !LOG_CLAIMS.iter().all(|&class| outcome.classes.intersects(class)),
         stops_at_wrong_answer: context.stops_at_wrong_answer,
         stop_at: outcome.stop_at.clone(),
         cluster: scenario.cluster.clone(),

@@ -151,9 +151,8 @@ impl<'a> Repeater<'a> {
         }
 
         // A change of the code would be known if the programs were recorded, or are part of elara.
-        let description = self.system.description();
-        let is_part_of_elara = description.is_built_in() && !description.host.has_processes;
-        let knows_code = self.scenario.inputs.is_some() || is_part_of_elara;
+        let knows_code =
+            self.scenario.inputs.is_some() || self.system.description().ships_with_elara;
         Ok(Some(match change {
             Some(change) => ReplayMismatch::Changed(change),
             None if knows_code => ReplayMismatch::Unexplained,

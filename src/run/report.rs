@@ -533,6 +533,8 @@ pub struct Overview {
     pub cluster: Topology,
     /// The system that ran.
     pub system: Option<Arc<Description>>,
+    /// Whether an explanation lists the messages of its Rust nodes, because their claims do not do.
+    pub shows_messages: bool,
     /// The condition that each running node waits for at the end.
     pub waiting: Vec<(NodeId, String)>,
     /// The timers of a user's nodes that are overdue at the end, or whose kind has never fired.
@@ -611,16 +613,16 @@ pub struct Overview {
 }
 
 impl Overview {
-    /// Whether the system that ran comes with elara.
+    /// The description of the system that ran.
     #[must_use]
-    pub fn is_of_built_in_system(&self) -> bool {
-        self.system.as_ref().is_some_and(|system| system.is_built_in())
+    pub fn description(&self) -> &Description {
+        self.system.as_ref().unwrap_or(&DEFAULT_DESCRIPTION)
     }
 
     /// The kind of host that has run the nodes.
     #[must_use]
     pub fn host(&self) -> HostProfile {
-        self.system.as_ref().unwrap_or(&DEFAULT_DESCRIPTION).host
+        self.description().host
     }
 
     /// Converts a time of this run to a time of its scenario, which counts from the end of the
@@ -641,7 +643,7 @@ impl Overview {
     /// A formatter that knows the names of this run's nodes and clients, but not its trace.
     #[must_use]
     pub fn words(&self) -> Words<'_> {
-        let system = self.system.as_ref().unwrap_or(&DEFAULT_DESCRIPTION);
+        let system = self.description();
         Words::of_cluster(&self.cluster.names, self.clients.len())
             .with_protocol(system.generation_name, system.presentation.message_names)
     }

@@ -229,7 +229,7 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
         let has_handlers = !outcome.message_counts.is_empty()
             || outcome.timer_counts.iter().any(|(_, count)| *count > 0)
             || overview.faults.iter().any(|span| span.fault.kind() == FaultKind::Action);
-        if !has_checked && scenario.has_own_nodes() && has_handlers {
+        if !has_checked && scenario.system.description.shows_messages() && has_handlers {
             report.held.push(PANIC.name.to_owned());
             has_checked = true;
         }

@@ -259,7 +259,7 @@ const VIOLATION: Variant = Variant::new(
 /// Reads the name of a checker. A custom system or a named workload may have checkers of its own,
 /// so with one of those any name is accepted.
 pub(super) fn read_checker(context: &Context<'_>) -> impl Fn(&Json) -> Decoded<String> {
-    let knows_all_checkers = context.system().is_built_in() && context.workload.is_none();
+    let knows_all_checkers = context.system().has_closed_names && context.workload.is_none();
     move |json| {
         let name = if knows_all_checkers {
             one_of("checker", checkers::names())(json)?

@@ -282,14 +282,6 @@ impl Scenario {
         self.system.description.host
     }
 
-    /// Whether its nodes are a user's implementations of `Node`. Explanations of such nodes rely on
-    /// their messages.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn has_own_nodes(&self) -> bool {
-        self.host().can_be_stepped() && !self.system.description.is_built_in()
-    }
-
     /// The time window in which random faults begin.
     #[must_use]
     #[doc(hidden)]
@@ -414,9 +406,7 @@ impl Scenario {
 
         let description = &self.system.description;
         cluster::check_size_for(description, &self.cluster, json)?;
-        if description.is_built_by_user()
-            && let Err((problem, fix)) = description.check_faults(&self.cluster.kind_sizes())
-        {
+        if let Err((problem, fix)) = description.check_faults(&self.cluster.kind_sizes()) {
             let problem = format!("{} makes no sense: {problem}", description.name);
             return Err(Problem::at_key(json, "system", problem).hint(fix));
         }

@@ -74,7 +74,7 @@ fn default_keys(json: &Json, systems: &[Arc<Description>]) -> Option<Value> {
         [only] if !is_named && json.get("servers").is_none() => only,
         _ => named_system(json, systems)?,
     };
-    if !system.is_built_by_user() {
+    if !system.has_default_scenario {
         return None;
     }
 

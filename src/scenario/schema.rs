@@ -134,7 +134,7 @@ fn system_definitions(
     let mut function = one_of(&known);
     let mut operations = map(Some(known), &weight);
     // A custom system may have functions that it does not list.
-    if !systems.iter().all(|system| system.is_built_in()) {
+    if !systems.iter().all(|system| system.has_closed_names) {
         function = text();
         operations["additionalProperties"] = weight;
     }

@@ -266,7 +266,7 @@ impl Functions {
     /// The functions that a scenario of this system may call if it names no workload. A user's
     /// system that lists none accepts any name, because elara cannot know them.
     pub fn of(system: &Description) -> Self {
-        if !system.is_built_in() && system.functions.is_empty() {
+        if !system.has_closed_names && system.functions.is_empty() {
             return Self::Any;
         }
         Self::Listed { own: system.functions, standard: system.standard_functions }
@@ -377,7 +377,7 @@ fn is_served(name: &str, context: &Context<'_>) -> bool {
         // The `read` of a set is not that of a key-value store.
         Some(kind) => {
             let function = definition_of(Some(kind), name);
-            !system.is_built_in()
+            !system.has_closed_names
                 || served_functions(system).any(|served| {
                     let (_, served_function) = resolve(None, served);
                     served_function.is(function)
@@ -410,7 +410,7 @@ fn check_name_is_free(id: u32, name: &str, context: &Context<'_>) -> Decoded<()>
 
     let system = context.system();
     let is_shipped = context.workload.is_some_and(|kind| WORKLOADS.contains(&&kind));
-    if system.is_built_in() || is_shipped {
+    if system.has_closed_names || is_shipped {
         return Ok(());
     }
 

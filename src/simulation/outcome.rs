@@ -11,7 +11,7 @@ use elara_base::primitives::notice::NoticeKind;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Endpoint, Event, FaultKind, Health, Stage};
+use elara_base::trace::{Endpoint, Event, FaultKind, Health, Interest, Stage};
 use elara_checkers::metrics::Metrics;
 pub use elara_checkers::metrics::leadership::LeaderSpan;
 use elara_checkers::{Figure, Property, Verdict, Violation};
@@ -64,6 +64,8 @@ pub struct Outcome {
 
     /// The digest over every fact of the run.
     pub digest: u64,
+    /// The classes of its facts, except for messages and notes.
+    pub classes: Interest,
     /// The number of handled events.
     pub events: u64,
     /// When the run ended.

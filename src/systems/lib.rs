@@ -23,7 +23,7 @@ use std::sync::{Arc, LazyLock};
 use elara_base::node::host::{Host, NodeHost};
 use elara_base::node::{Message, Node};
 use elara_base::primitives::ids::NodeId;
-use elara_base::system::SystemConfig;
+use elara_base::system::{Description, ExplainedBy, SystemConfig};
 
 use crate::components::every_node_orders::leaderless;
 
@@ -83,6 +83,16 @@ pub static SYSTEMS: LazyLock<Vec<ShippedSystem>> = LazyLock::new(|| {
         },
     ]
 });
+
+/// The part of their descriptions that all these systems share.
+fn base_description(name: &'static str) -> Description {
+    Description {
+        ships_with_elara: true,
+        has_closed_names: true,
+        explained_by: ExplainedBy::Claims,
+        ..Description::new(name)
+    }
+}
 
 /// Hosts `node`, or `leaderless_node` if the pattern Leader and Followers is off. That ablation
 /// replaces the whole protocol, so its nodes have another type.

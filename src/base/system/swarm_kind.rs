@@ -1,5 +1,7 @@
 //! The kinds of faults from which a swarm draws.
 
+use crate::system::HostProfile;
+
 /// A kind of random fault. The table `KINDS` of the nemesis has the name, the weight and the
 /// parameters of each, except for those that a system or a scenario brings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,4 +84,28 @@ impl SwarmKind {
 
     /// All faults of clocks.
     pub const CLOCK_FAULTS: &[Self] = &[Self::ClockStep, Self::ClockDrift, Self::ClockBound];
+
+    /// The kinds that any system on this host can meet. Its assumptions may rule out some.
+    ///
+    /// Most programs are one process, so faults of single processes and threads would add little
+    /// to `pause` and `crash`. `slow-link` and `clog` already delay messages.
+    #[must_use]
+    pub fn common_on(host: HostProfile) -> Vec<Self> {
+        // Without TCP, a reset finds no connection, and a freeze is just another pause.
+        let of_tcp: &[Self] =
+            if host.has_tcp { &[Self::ResetConnections, Self::Freeze] } else { &[] };
+        [
+            Self::PARTITIONS,
+            &[Self::SlowLink, Self::Link, Self::DropMessage],
+            Self::POWER_FAILURES,
+            &[Self::Crash, Self::Stop, Self::Upgrade, Self::Pause, Self::SlowCpu],
+            Self::DISK_ERRORS,
+            &[Self::Slower, Self::BitRot, Self::MisdirectedWrite, Self::LatentSectors],
+            &[Self::Wipe, Self::Restore, Self::Damage],
+            Self::CLOCK_FAULTS,
+            &[Self::Reconfigure, Self::Point],
+            of_tcp,
+        ]
+        .concat()
+    }
 }

@@ -4,7 +4,7 @@ use crate::claim::Claim;
 use crate::trace::Fact;
 
 /// A set of classes of facts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Interest(u16);
 
 impl Interest {

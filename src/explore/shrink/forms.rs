@@ -63,9 +63,7 @@ pub(super) fn try_steps(shrinker: &mut Shrinker<'_>) -> bool {
     let is_liveness = found.property.is_liveness();
     let is_suited = match scenario.steps {
         Some(_) => !is_liveness && !is_among_steps(shrinker.report(), found.at_ns),
-        None => {
-            scenario.has_own_nodes() && may_delay(shrinker.original) && survives_steps(scenario)
-        }
+        None => shrinker.shows_messages && may_delay(shrinker.original) && survives_steps(scenario),
     };
     if !is_suited || shrinker.runner.must_stop() {
         return false;

@@ -17,7 +17,7 @@ use elara_simulation::steps::plan::{Firings, Step};
 /// The most timers that are tried.
 const TIMERS_MAX: usize = 8;
 
-/// A failing scenario of a user's cluster.
+/// A failing scenario.
 pub(super) struct Needs<'a> {
     pub system: &'a dyn System,
     pub scenario: &'a Scenario,
@@ -28,24 +28,21 @@ pub(super) struct Needs<'a> {
 impl Needs<'_> {
     /// A sentence about the settings that it needs, and one about a timer that must be late.
     pub fn sentences(&self) -> Vec<String> {
-        if !self.scenario.system.description.is_built_by_user() {
-            return Vec::new();
-        }
         self.settings().into_iter().chain(self.overdue_timer()).collect()
     }
 
     fn settings(&self) -> Option<String> {
         let mut phrases = Vec::new();
         for (position, (name, value)) in self.scenario.system.options.iter().enumerate() {
-            let mut declared = self.scenario.system.description.options.iter();
-            let mut others: Vec<OptionValue> =
-                match declared.find(|option| option.name == name)?.kind {
-                    OptionKind::Choice(words) => {
-                        words.iter().map(|word| OptionValue::Word(word)).collect()
-                    }
-                    OptionKind::Limit(max) => vec![OptionValue::Count(1), OptionValue::Count(max)],
-                    _ => continue,
-                };
+            let mut drawn = self.scenario.system.description.drawn();
+            let Some(option) = drawn.find(|option| option.name == name) else { continue };
+            let mut others: Vec<OptionValue> = match option.kind {
+                OptionKind::Choice(words) => {
+                    words.iter().map(|word| OptionValue::Word(word)).collect()
+                }
+                OptionKind::Limit(max) => vec![OptionValue::Count(1), OptionValue::Count(max)],
+                _ => continue,
+            };
 
             others.retain(|other| {
                 let mut changed = self.scenario.clone();
@@ -62,7 +59,9 @@ impl Needs<'_> {
 
     /// A list of steps lets a timer wait beyond its deadline, which is easy to overlook.
     fn overdue_timer(&self) -> Option<String> {
-        self.scenario.steps.as_ref()?;
+        if self.scenario.steps.is_none() || !self.scenario.system.description.shows_messages() {
+            return None;
+        }
         let run = self.run(self.scenario)?;
         let played = run.overview.played.steps.as_ref()?;
         if run.overview.health.recovery_since().is_some() {

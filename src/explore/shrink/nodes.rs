@@ -172,7 +172,8 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Topology> {
         [] | [_] => vec![ids.of_all(&members).len()],
         kinds => kinds.iter().map(|kind| ids.of_all(&kind.nodes).len()).collect(),
     };
-    if system.is_built_by_user() {
+    // Only a default scenario makes the smallest counts a statement about the system.
+    if system.has_default_scenario {
         for ((kind, &size), old_size) in system.kinds.iter().zip(&sizes).zip(cluster.kind_sizes()) {
             if size != old_size && (size < kind.count_min || kind.check_count(size).is_err()) {
                 return None;
@@ -181,7 +182,7 @@ fn smaller_cluster(scenario: &Scenario, ids: &Renaming) -> Option<Topology> {
     }
 
     let mut smaller = cluster.clone();
-    if system.is_built_by_user() && !cluster.is_uniform() {
+    if scenario.system.deployment.is_none() && !cluster.is_uniform() {
         smaller = Topology { regions: smaller.regions, ..cluster.resized(system, &sizes) };
     } else {
         // Numbered names must match the ids, which appear in messages. Other names stay with their

@@ -32,8 +32,8 @@ const SHORT_LIST_MAX: usize = 64;
 pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
     simplify::remove_randomness(shrinker);
     // With a lower limit, a few steps may do what needed hundreds.
-    let has_own_nodes = shrinker.best().has_own_nodes();
-    if has_own_nodes {
+    let shows_messages = shrinker.shows_messages;
+    if shows_messages {
         simplify::lower_all_limits(shrinker);
     }
     remove_silent_timers(shrinker);
@@ -52,7 +52,7 @@ pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
             break;
         }
     }
-    if has_own_nodes {
+    if shows_messages {
         simplify::restore_limits(shrinker);
     }
     name_lost_messages(shrinker);

@@ -202,7 +202,7 @@ pub(super) fn replay_hint(system: &dyn System, record: &Scenario, file: &str) ->
     // neither the invariants nor the scripts of a test.
     let is_plain = system.invariants().is_empty() && system.description().other_hosts.is_empty();
     let is_program = !record.system.commands().is_empty();
-    let is_for_elara = record.system.description.is_built_in() || (is_program && is_plain);
+    let is_for_elara = record.system.description.ships_with_elara || (is_program && is_plain);
 
     let program = if is_for_elara {
         Some("elara".to_owned())

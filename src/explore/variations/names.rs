@@ -66,7 +66,7 @@ pub fn check(
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<(), RunError> {
     let scenario = &record.scenario;
-    if !system.description().is_built_by_user() || !scenario.has_own_nodes() {
+    if system.description().ships_with_elara || !scenario.host().can_be_stepped() {
         return Ok(());
     }
 

@@ -10,14 +10,8 @@ use crate::experiment::size::lower_limits_where;
 /// The settings that seeds vary, and that the scenario does not state.
 pub(super) fn unstated(scenario: &Scenario) -> Vec<OptionSchema> {
     let system = &scenario.system;
-    if !system.description.is_built_by_user() {
-        return Vec::new();
-    }
-
-    let mut settings = system.description.options.clone();
-    settings.retain(|option| matches!(option.kind, OptionKind::Choice(_) | OptionKind::Limit(_)));
-    settings.retain(|option| system.options.iter().all(|(stated, _)| stated != option.name));
-    settings
+    let is_stated = |name: &str| system.options.iter().any(|(stated, _)| stated == name);
+    system.description.drawn().filter(|option| !is_stated(option.name)).copied().collect()
 }
 
 /// Draws a word for each switch and choice that the scenario does not state. Returns a phrase for

@@ -33,7 +33,7 @@ const COMMON: [Fault; 9] = [
 /// The parts of a user's cluster that no run of this scenario tests.
 #[must_use]
 pub fn not_tested(scenario: &Scenario) -> Vec<Omission> {
-    if !scenario.system.description.is_built_by_user() {
+    if !scenario.system.description.lists_omissions {
         return Vec::new();
     }
 
@@ -61,7 +61,8 @@ pub(crate) fn undamaged_messages(scenario: &Scenario) -> Option<Omission> {
     let of_regions = network.regions.iter().filter_map(|region| region.change.corruption);
     let mut stated = of_faults.chain(of_regions).chain([network.link.corruption]);
 
-    let is_stated = scenario.has_own_nodes() && stated.any(|share| share > Probability::NEVER);
+    let is_stated =
+        scenario.host().can_be_stepped() && stated.any(|share| share > Probability::NEVER);
     Omission::of(is_stated.then_some(Part::DamagedMessages), Reason::MessagesAreValues)
 }
 

@@ -115,14 +115,9 @@ pub fn assumes_a_model(name: &str) -> bool {
     NAMES.contains(&name)
 }
 
-/// Whether a user's cluster names its checkers, in place of the usual ones.
-fn names_its_promises(system: &Description) -> bool {
-    system.is_built_by_user() && system.promises.is_some()
-}
-
 /// Whether a user's cluster promises this level, by the name of its checker.
 pub(super) fn is_promised(level: &Level, system: &Description) -> bool {
-    names_its_promises(system) && system.promised().contains(&level.property.name)
+    system.promises_replace_level && system.promised().contains(&level.property.name)
 }
 
 impl Scenario {
@@ -134,7 +129,7 @@ impl Scenario {
     pub fn levels(&self) -> Vec<Level> {
         let Some(kind) = self.workload.kind else { return Vec::new() };
         let system = &self.system.description;
-        let default = || kind.default_level().filter(|_| !names_its_promises(system));
+        let default = || kind.default_level().filter(|_| !system.promises_replace_level);
 
         let mut levels = Vec::from_iter(self.workload.consistency.or_else(default));
         for level in (kind.levels)() {
@@ -193,7 +188,7 @@ impl Scenario {
     /// Rejects a promise of a user's cluster that no checker of this workload could judge.
     fn check_promised_levels(&self, json: &Json, kind: &Workload) -> Decoded<()> {
         let system = &self.system.description;
-        if !names_its_promises(system) {
+        if !system.promises_replace_level {
             return Ok(());
         }
 

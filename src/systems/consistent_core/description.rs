@@ -5,8 +5,8 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, AtMost, Author, Description, LowerBound, NodeKind, OptionKind,
-    OptionSchema, Presentation, ServedBy, SystemConfig,
+    Ablation, Assumption, AtMost, Description, LowerBound, NodeKind, OptionKind, OptionSchema,
+    Presentation, ServedBy, SystemConfig,
 };
 
 use crate::components::engine::EngineOptions;
@@ -77,9 +77,8 @@ pub fn description() -> Description {
             ]],
             message_fields: raft::MESSAGE_FIELDS,
         },
-        author: Author::Book,
         nodes_max: Some(500),
-        ..Description::new("consistent-core")
+        ..crate::base_description("consistent-core")
     }
 }
 

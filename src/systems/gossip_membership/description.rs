@@ -5,7 +5,7 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Author, Description, LowerBound, NodeKind, OptionKind, OptionSchema,
+    Ablation, Assumption, Description, LowerBound, NodeKind, OptionKind, OptionSchema,
     Presentation, SystemConfig,
 };
 
@@ -61,9 +61,8 @@ pub fn description() -> Description {
             ],
             ..Presentation::NONE
         },
-        author: Author::Book,
         nodes_max: Some(2_000),
-        ..Description::new("gossip-membership")
+        ..crate::base_description("gossip-membership")
     }
 }
 

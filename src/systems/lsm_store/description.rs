@@ -5,7 +5,7 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Author, Description, OptionKind, OptionSchema, Presentation, ServedBy,
+    Ablation, Assumption, Description, OptionKind, OptionSchema, Presentation, ServedBy,
     SystemConfig,
 };
 
@@ -65,8 +65,7 @@ pub fn description() -> Description {
             ],
             ..Presentation::NONE
         },
-        author: Author::Book,
-        ..Description::new("lsm-store")
+        ..crate::base_description("lsm-store")
     }
 }
 

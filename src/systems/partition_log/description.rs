@@ -3,8 +3,8 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Author, Description, NodeKind, Presentation, ServedBy, SessionSupport,
-    SwarmKind, SystemConfig,
+    Ablation, Assumption, Description, NodeKind, Presentation, ServedBy, SessionSupport, SwarmKind,
+    SystemConfig,
 };
 
 use crate::components::engine::EngineOptions;
@@ -84,9 +84,8 @@ pub fn description() -> Description {
             message_names: &[raft::MESSAGE_NAMES, &[("frame", "a replication batch")]],
             message_fields: raft::MESSAGE_FIELDS,
         },
-        author: Author::Book,
         nodes_max: Some(500),
-        ..Description::new("partition-log")
+        ..crate::base_description("partition-log")
     }
 }
 

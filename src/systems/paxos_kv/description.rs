@@ -3,7 +3,7 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Author, Description, NodeKind, Presentation, ServedBy, SessionSupport,
+    Ablation, Assumption, Description, NodeKind, Presentation, ServedBy, SessionSupport,
     SystemConfig,
 };
 
@@ -67,9 +67,8 @@ pub fn description() -> Description {
             message_names: &[paxos::MESSAGE_NAMES],
             message_fields: paxos::MESSAGE_FIELDS,
         },
-        author: Author::Book,
         nodes_max: Some(2_000),
-        ..Description::new("paxos-kv")
+        ..crate::base_description("paxos-kv")
     }
 }
 

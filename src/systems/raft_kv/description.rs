@@ -3,8 +3,8 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Author, Description, NodeKind, OptionKind, OptionSchema, Presentation,
-    ServedBy, SessionSupport, SystemConfig,
+    Ablation, Assumption, Description, NodeKind, OptionKind, OptionSchema, Presentation, ServedBy,
+    SessionSupport, SystemConfig,
 };
 
 use crate::components::raft::{self, RaftSettings};
@@ -74,9 +74,8 @@ pub fn description() -> Description {
             message_names: &[raft::MESSAGE_NAMES],
             message_fields: raft::MESSAGE_FIELDS,
         },
-        author: Author::Book,
         nodes_max: Some(2_000),
-        ..Description::new("raft-kv")
+        ..crate::base_description("raft-kv")
     }
 }
 

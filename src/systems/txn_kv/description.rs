@@ -5,7 +5,7 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Author, Description, LowerBound, OptionKind, OptionSchema, Presentation,
+    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, Presentation,
     SystemConfig,
 };
 
@@ -70,9 +70,8 @@ pub fn description() -> Description {
             message_names: &[raft::MESSAGE_NAMES],
             message_fields: raft::MESSAGE_FIELDS,
         },
-        author: Author::Book,
         nodes_max: Some(100),
-        ..Description::new("txn-kv")
+        ..crate::base_description("txn-kv")
     }
 }
 

@@ -12,7 +12,7 @@ use elara_scenario::{Scenario, ScenarioFile};
 const CRASH: &str = r#"faults=[{"at":"1s","crash":"n1","restart":"0.5s"}]"#;
 
 fn shipped() -> impl Iterator<Item = Arc<Description>> {
-    descriptions().into_iter().filter(|system| system.is_built_in())
+    descriptions().into_iter().filter(|system| system.ships_with_elara)
 }
 
 fn scenario(system: &Description, set: &[&str]) -> Scenario {

@@ -1,7 +1,7 @@
 //! The kinds of faults that can happen in one scenario, with their weights and their traits.
 
 use elara_base::system::SwarmKind;
-use elara_base::system::{Assumption, Description, HostProfile};
+use elara_base::system::{Assumption, Description};
 use elara_base::trace::FaultKind;
 
 use crate::world::assumptions::exclusion_reason;
@@ -39,7 +39,7 @@ pub struct FaultChoice {
 ///
 /// This is the only filter of random faults, for sweeps and property tests alike.
 pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
-    let Description { relies_on, survives, host, .. } = &*scope.system;
+    let Description { relies_on, survives, .. } = &*scope.system;
     let has_defaults = named.contains(&DEFAULT_KINDS);
     // For each allowed name of `IN_FLIGHT`, whether its partitions keep the messages in flight.
     let in_flight = IN_FLIGHT.iter().filter(|(name, _)| named.contains(name));
@@ -47,14 +47,7 @@ pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
 
     let mut choices = Vec::new();
     for (mut choice, example) in FaultChoice::all(scope) {
-        // A user's cluster lists all faults that it survives, except for its fault points. Any
-        // other system that lists none survives all common kinds.
-        let is_implied = if scope.system.is_built_by_user() {
-            choice.kind == SwarmKind::Point
-        } else {
-            survives.is_empty() && choice.is_common_on(*host)
-        };
-        let is_default = is_implied || survives.contains(&choice.kind);
+        let is_default = survives.contains(&choice.kind);
         let is_named = named.iter().any(|name| choice.matches_name(name));
         let is_listed = is_named || (has_defaults && is_default);
         if !is_listed && choice.stated().is_none() {
@@ -180,21 +173,6 @@ impl FaultChoice {
     /// Whether `name` means this kind, either exactly (`bit-rot`) or by its family (`disk`).
     fn matches_name(&self, name: &str) -> bool {
         self.name == name || self.family.name() == name
-    }
-
-    /// Whether the kind is a default for a system that lists none under `survives`.
-    const fn is_common_on(&self, host: HostProfile) -> bool {
-        match self.kind {
-            // Without TCP, a reset finds no connection, and a freeze is just another pause.
-            SwarmKind::ResetConnections | SwarmKind::Freeze => host.has_tcp,
-            // Most programs are one process, for which the first three add little to `pause` and
-            // `crash`. `slow-link` and `clog` already delay messages.
-            SwarmKind::KillProcess
-            | SwarmKind::PauseProcess
-            | SwarmKind::PauseThread
-            | SwarmKind::DelayMessage => false,
-            _ => true,
-        }
     }
 
     /// The index of the fault among those that the scenario spells out in full, such as commands;
