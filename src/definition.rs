@@ -89,6 +89,8 @@ impl Definition {
         let description = Description {
             has_default_scenario: true,
             lists_omissions: true,
+            #[cfg(feature = "book")]
+            catalog: elara_patterns::PATTERNS,
             kinds: Vec::new(),
             survives: Vec::new(),
             ..of_host

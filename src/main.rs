@@ -2,12 +2,16 @@
 
 use std::process::ExitCode;
 
-use elara_run::{programs, systems};
-
 /// The files of `scenarios/servers/`, each with its path.
 static SERVER_FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/servers.rs"));
 
 fn main() -> ExitCode {
-    let systems = [systems::all(), programs::programs()].concat();
+    let systems = elara::book::systems();
+    #[cfg(all(
+        feature = "programs",
+        target_os = "linux",
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    ))]
+    let systems = [systems, elara_process::systems::programs()].concat();
     elara_cli::main_with_scenarios(&systems, elara::book::SCENARIOS, SERVER_FILES)
 }

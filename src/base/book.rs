@@ -11,7 +11,7 @@ use crate::node::host::Host;
 use crate::system::{Description, SystemConfig};
 
 /// A pattern, or an additional rule of a protocol.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pattern {
     /// Its name, in kebab-case.
     pub name: &'static str,

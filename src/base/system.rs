@@ -23,6 +23,7 @@ use std::fmt;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use crate::book::Pattern;
 use crate::history::functions;
 use crate::primitives::file_system::FileSystem;
 use crate::primitives::ids::NodeId;
@@ -146,6 +147,8 @@ pub struct Description {
     pub coverage_points: &'static [&'static [&'static str]],
     /// The patterns that can be switched off.
     pub ablations: Vec<Ablation>,
+    /// The patterns that elara can describe. The names of its ablations are looked up there.
+    pub catalog: &'static [Pattern],
     /// Its protocol's word for a generation, which reports use: `term`, `view`, `ballot` or
     /// `epoch`.
     pub generation_name: &'static str,
@@ -306,6 +309,7 @@ impl Description {
             staleness: |_, _| Duration::from_millis(500),
             coverage_points: &[],
             ablations: Vec::new(),
+            catalog: &[],
             generation_name: "generation",
             presentation: Presentation::NONE,
         }

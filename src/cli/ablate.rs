@@ -20,7 +20,6 @@ use elara_report::Exit;
 use elara_report::ablate::{AblationReport, AblationRow};
 use elara_run::pool::Pool;
 use elara_run::systems::System;
-use elara_scenario::book::PATTERNS;
 use elara_scenario::expectations::PairedRun;
 use elara_scenario::{KnownName, Scenario, ScenarioFile, did_you_mean};
 
@@ -139,8 +138,9 @@ fn run_jobs(
     bar.borrow().clear();
 
     // List the rows in the order of elara's patterns, and those of other patterns last.
-    let position = |name: &str| PATTERNS.iter().position(|pattern| pattern.name == name);
-    rows.sort_by_key(|row| position(&row.pattern).unwrap_or(PATTERNS.len()));
+    let patterns = program.shipped.patterns();
+    let position = |name: &str| patterns.iter().position(|pattern| pattern.name == name);
+    rows.sort_by_key(|row| position(&row.pattern).unwrap_or(patterns.len()));
 
     let interrupted = interrupt::is_interrupted();
     Ok(AblationReport {

@@ -7,7 +7,6 @@ use elara_base::node::Detached;
 use elara_base::primitives::time::Instant;
 use elara_report::Exit;
 use elara_run::detach_at;
-use elara_run::programs::name_frames;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_scenario::{Scenario, duration_text};
@@ -20,9 +19,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Looks up the functions in the backtraces of a report. That is slow, so a run itself records only
 /// files and addresses.
-pub fn symbolize_backtraces(report: &mut RunReport) {
+pub fn symbolize_backtraces(system: &dyn System, report: &mut RunReport) {
+    let Some(programs) = system.programs() else { return };
     let threads = report.symptoms.iter_mut().flat_map(|node| &mut node.symptoms.threads);
-    name_frames(threads.flat_map(|thread| &mut thread.backtrace).collect());
+    programs.name_frames(threads.flat_map(|thread| &mut thread.backtrace).collect());
 }
 
 /// Runs a scenario up to `time`, and keeps the processes of the node `name` stopped until the user

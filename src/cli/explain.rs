@@ -1,10 +1,9 @@
 //! `elara list` and `elara explain`.
 
-use elara_base::book::{Pattern, PatternOrigin};
+use elara_base::book::PatternOrigin;
 use elara_base::system::Ablation;
 use elara_report::Exit;
 use elara_report::text::{ColorMode, TextColor, wrapped};
-use elara_scenario::book::PATTERNS;
 use elara_scenario::{ScenarioFile, did_you_mean};
 use serde_json::{Value, json};
 
@@ -48,7 +47,7 @@ fn entry_json(
         record["synonyms"] = json!(entry.synonyms);
     }
 
-    if let Some(pattern) = pattern_of(entry) {
+    if let Some(pattern) = entry.pattern {
         match pattern.origin {
             PatternOrigin::Chapter(chapter) => record["chapter"] = chapter.into(),
             PatternOrigin::Publication(name) => record["publication"] = name.into(),
@@ -86,7 +85,7 @@ fn table_of_one_kind(entries: &[ListEntry], colors: ColorMode) -> String {
 
     let mut section = "";
     for entry in entries {
-        let origin = pattern_of(entry).map(|pattern| pattern.origin);
+        let origin = entry.pattern.map(|pattern| pattern.origin);
         let title = match origin {
             Some(PatternOrigin::Chapter(_)) => BOOK_HEADING,
             Some(PatternOrigin::Publication(_)) => "from other publications",
@@ -115,11 +114,6 @@ fn table_of_one_kind(entries: &[ListEntry], colors: ColorMode) -> String {
     text
 }
 
-/// The pattern that an entry is about, if it is one that comes with elara.
-fn pattern_of(entry: &ListEntry) -> Option<&'static Pattern> {
-    PATTERNS.iter().find(|pattern| entry.kind == EntryKind::Patterns && pattern.name == entry.name)
-}
-
 /// Explains everything that has one of these names. Several words may also be a single name:
 /// `elara explain split brain`.
 pub fn explain(names: &[String], program: &Program<'_>) -> Result<Exit, Failure> {
@@ -132,7 +126,7 @@ pub fn explain(names: &[String], program: &Program<'_>) -> Result<Exit, Failure>
     }
 
     // Only patterns need the scenarios, and parsing them takes longer than all the rest.
-    let has_pattern = found.iter().any(|entry| pattern_of(entry).is_some());
+    let has_pattern = found.iter().any(|entry| entry.pattern.is_some());
     let scenarios = if has_pattern { program.shipped.scenarios() } else { Vec::new() };
 
     let pages: Vec<String> =
@@ -178,7 +172,7 @@ fn render_entry(
         entry.kind.singular()
     );
 
-    let details = pattern_of(entry).map_or_else(
+    let details = entry.pattern.map_or_else(
         || entry.text.clone(),
         |pattern| patterns::terminal_text(pattern, program, scenarios),
     );

@@ -108,7 +108,7 @@ pub fn main_with_scenarios(
                 shipped,
                 server_files,
                 terminal: Terminal::new(color),
-                trust: Trust::new(trust),
+                trust: Trust::new(trust, systems),
                 records: files::Records::default(),
                 is_playground: matches!(command, Command::Playground(_)),
             };

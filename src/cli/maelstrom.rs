@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use elara_base::system::PROGRAM_HOST;
-use elara_run::programs::programs;
 use elara_scenario::{duration_text, name_hint};
 use elara_simulation::world::nemesis::swarm::MAELSTROM_KINDS;
 use elara_transactions::{CONSISTENCIES, Consistency};
@@ -196,7 +195,7 @@ impl Test {
     /// The scenario's key `workload`, with clients like Maelstrom's: each stays with one node and
     /// never repeats an update, and their pauses are chosen so that together they reach `rate`.
     fn workload_section(&self, workload: &Workload) -> Result<Value, String> {
-        if programs().is_empty() {
+        if !cfg!(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))) {
             return Err("programs can only run on Linux on x86-64 or arm64".into());
         }
 

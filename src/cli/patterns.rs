@@ -201,7 +201,7 @@ fn ablation_paragraphs(
 
 #[cfg(test)]
 mod tests {
-    use elara_scenario::book::PATTERNS;
+    use elara_patterns::PATTERNS;
 
     use super::*;
 

@@ -20,7 +20,6 @@ use elara_explore::testing::COMMAND_VARIABLE;
 use elara_report::text::WIDTH;
 use elara_run::systems::System;
 use elara_run::warnings::{Warning, warnings};
-use elara_scenario::book::PATTERNS;
 use elara_scenario::schema::schema;
 use elara_scenario::{KnownName, Scenario, ScenarioFile};
 use elara_workloads::Workload;
@@ -241,7 +240,7 @@ impl<'a> Program<'a> {
     /// Maps a synonym to the name of its pattern, unless a system has a pattern with exactly this
     /// name.
     pub fn resolve_pattern(&self, name: &str) -> String {
-        match PATTERNS.iter().find(|pattern| known_name(pattern).matches(name)) {
+        match self.shipped.patterns().iter().find(|pattern| known_name(pattern).matches(name)) {
             Some(pattern) if !has_ablation(&self.descriptions(), name) => pattern.name.to_owned(),
             _ => name.to_owned(),
         }
@@ -383,7 +382,7 @@ mod tests {
         let commands = examples.filter_map(|line| line.trim().split("  ").next());
         for word in commands.flat_map(|command| command.split(' ')) {
             let file = format!("{}/../../scenarios/{word}.json", env!("CARGO_MANIFEST_DIR"));
-            let is_pattern = PATTERNS.iter().any(|pattern| pattern.name == word);
+            let is_pattern = elara_patterns::PATTERNS.iter().any(|pattern| pattern.name == word);
             assert!(!is_pattern && !Path::new(&file).exists(), "add `{word}` to BOOK_NAMES");
         }
     }

@@ -10,7 +10,6 @@ use elara_base::system::Description;
 use elara_checkers::RegistryEntry;
 use elara_checkers::{Property, When};
 use elara_report::text::wrapped;
-use elara_scenario::book::PATTERNS;
 use elara_scenario::checkers;
 use elara_scenario::fault::{FAULTS, FaultSpec};
 use elara_scenario::systems::default_value;
@@ -91,11 +90,20 @@ pub struct ListEntry {
     /// More text, in paragraphs. Indented lines are not wrapped. Empty for patterns, because
     /// [`patterns`](super::patterns) has their text.
     pub text: String,
+    /// The pattern that it is about, if elara can describe that.
+    pub pattern: Option<&'static Pattern>,
 }
 
 impl ListEntry {
     fn new(kind: EntryKind, name: &str, about: &str) -> Self {
-        Self { kind, name: name.into(), synonyms: &[], about: about.into(), text: String::new() }
+        Self {
+            kind,
+            name: name.into(),
+            synonyms: &[],
+            about: about.into(),
+            text: String::new(),
+            pattern: None,
+        }
     }
 
     const fn synonyms(mut self, synonyms: &'static [&'static str]) -> Self {
@@ -117,7 +125,7 @@ impl ListEntry {
 pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
     let systems = program.descriptions();
     let mut entries: Vec<ListEntry> = systems.iter().map(|system| system_entry(system)).collect();
-    entries.extend(pattern_entries(&systems));
+    entries.extend(pattern_entries(program.shipped.patterns(), &systems));
     entries.extend(checker_entries(program));
     entries.extend(FAULTS.iter().map(|spec| fault_entry(spec, program.terminal.width)));
     entries.extend(program.workloads().iter().map(|workload| workload_entry(workload, program)));
@@ -143,15 +151,17 @@ pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
 }
 
 /// The patterns that these systems have, and everything else that they can switch off.
-fn pattern_entries(systems: &[Arc<Description>]) -> Vec<ListEntry> {
+fn pattern_entries(patterns: &'static [Pattern], systems: &[Arc<Description>]) -> Vec<ListEntry> {
     let is_used = |pattern: &&Pattern| {
         has_ablation(systems, pattern.name)
             || systems.iter().any(|system| system.presentation.patterns.contains(&pattern.name))
     };
-    let entry = |pattern: &Pattern| {
-        ListEntry::new(EntryKind::Patterns, pattern.name, pattern.about).synonyms(pattern.synonyms)
+    let entry = |pattern: &'static Pattern| ListEntry {
+        pattern: Some(pattern),
+        synonyms: pattern.synonyms,
+        ..ListEntry::new(EntryKind::Patterns, pattern.name, pattern.about)
     };
-    let mut entries: Vec<ListEntry> = PATTERNS.iter().filter(is_used).map(entry).collect();
+    let mut entries: Vec<ListEntry> = patterns.iter().filter(is_used).map(entry).collect();
 
     for system in systems {
         for ablation in &system.ablations {
@@ -322,8 +332,9 @@ fn scenario_entry(name: &str, scenario: &Scenario, program: &Program<'_>) -> Lis
 
 #[cfg(test)]
 mod tests {
-    use elara_run::systems;
-    use elara_scenario::book::descriptions;
+    use elara_patterns::PATTERNS;
+    use elara_run::systems::System;
+    use elara_systems::SYSTEMS;
 
     use super::*;
     use crate::arguments::ColorChoice;
@@ -331,7 +342,7 @@ mod tests {
 
     #[test]
     fn descriptions_name_checkers_and_patterns_that_exist() {
-        for system in descriptions() {
+        for system in SYSTEMS.iter().map(System::description) {
             let ablations = &system.ablations;
             for ablation in ablations {
                 let listed = PATTERNS.iter().any(|pattern| pattern.name == ablation.name);
@@ -351,10 +362,12 @@ mod tests {
     fn names_are_unique_within_a_kind() {
         let terminal = Terminal::new(ColorChoice::Never);
         let trust = crate::trust::Trust::default();
-        let shipped = crate::shipped::Shipped { texts: &[], systems: Vec::new(), clusters: &[] };
+        let systems: Vec<&dyn System> = SYSTEMS.iter().map(|system| system as _).collect();
+        let descriptions = crate::program::descriptions(&systems);
+        let shipped = crate::shipped::Shipped { texts: &[], systems: descriptions, clusters: &[] };
         let program = Program {
             name: "elara",
-            systems: &systems::all(),
+            systems: &systems,
             shipped,
             server_files: &[],
             terminal,

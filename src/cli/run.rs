@@ -281,7 +281,7 @@ fn report_run(
     record_missing_states(job, &mut report, explanation.as_ref(), output.at)?;
 
     if report.verdict != RunVerdict::Ok || output.verbosity.verbose {
-        debugging::symbolize_backtraces(&mut report);
+        debugging::symbolize_backtraces(job.system, &mut report);
     }
     written = written.and(write_files(job, &report, explanation.as_ref(), output));
     if let Some(folder) = &output.export {

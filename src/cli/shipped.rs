@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use elara_base::book::Pattern;
 use elara_base::system::Description;
 use elara_run::systems::System;
-use elara_scenario::book::PATTERNS;
 use elara_scenario::{Scenario, ScenarioError, ScenarioFile};
 
 use crate::program::known_name;
@@ -19,12 +19,19 @@ pub struct Shipped<'a> {
 }
 
 impl<'a> Shipped<'a> {
+    /// The patterns that this program can describe.
+    pub fn patterns(&self) -> &'static [Pattern] {
+        let mut catalogs = self.systems.iter().map(|system| system.catalog);
+        catalogs.find(|catalog| !catalog.is_empty()).unwrap_or_default()
+    }
+
     /// The text of the built-in scenario of this name, if this program has its system. The name of
     /// a pattern, such as `majority-quorum`, selects that pattern's scenario in `patterns/`.
     pub fn text(&self, name: &str) -> Option<&'a str> {
         let exact = self.texts.iter().find(|(known, _)| *known == name);
         let (name, text) = exact.or_else(|| {
-            let pattern = PATTERNS.iter().find(|pattern| known_name(pattern).matches(name))?;
+            let pattern =
+                self.patterns().iter().find(|pattern| known_name(pattern).matches(name))?;
             let suffix = format!("-{}", pattern.name);
             self.texts
                 .iter()

@@ -13,7 +13,8 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 use std::{env, iter};
 
-use elara_run::programs::own_inputs;
+use elara_run::programs::Programs;
+use elara_run::systems::System;
 use elara_scenario::systems::ShellCommand;
 use elara_scenario::{ErrorLocation, Scenario, ScenarioFile};
 
@@ -68,10 +69,12 @@ struct AllowedCommand {
 
 impl Trust {
     /// At first, only the current directory and `PATH` are allowed.
-    pub fn new(has_trust_flag: bool) -> Self {
+    pub fn new(has_trust_flag: bool, systems: &[&dyn System]) -> Self {
         // A recorded failure names its working directory and `PATH`, and both need consent like
         // commands. Those of this process are safe: they select the programs that the shell would.
-        let inputs = ShellCommand::of_inputs(&own_inputs());
+        let programs = systems.iter().find_map(|system| system.programs());
+        let own = programs.map(Programs::own_inputs).unwrap_or_default();
+        let inputs = ShellCommand::of_inputs(&own);
         let allowed = inputs.map(|command| AllowedCommand { command, is_saved: false });
         Self { has_trust_flag, allowed: Mutex::new(allowed.into()) }
     }

@@ -26,8 +26,7 @@ use elara_base::system::Description;
 use elara_base::words::count_of;
 use elara_run::repeat::difference_notice;
 use elara_run::searches_off;
-use elara_run::systems::{System, shipped};
-use elara_scenario::book::descriptions;
+use elara_run::systems::System;
 use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::failure_text::announcement;
@@ -49,20 +48,10 @@ pub static COMMAND_LINE: OnceLock<&str> = OnceLock::new();
 /// The folder for recorded failures.
 pub const FOLDER: &str = "target/elara";
 
-/// Loads a scenario file of a system that comes with elara.
-///
-/// # Panics
-/// If the file is missing or invalid; the message says where the problem is and what to do.
-#[must_use]
-#[track_caller]
-pub fn load(file: &str) -> Scenario {
-    read(&descriptions(), file).scenario
-}
-
 /// Loads a scenario file of your own system.
 ///
 /// # Panics
-/// As [`load`].
+/// If the file is missing or invalid; the message says where the problem is and what to do.
 #[must_use]
 #[track_caller]
 pub fn load_for(system: &dyn System, file: &str) -> Scenario {
@@ -74,22 +63,15 @@ fn read_for(system: &dyn System, file: &str) -> ScenarioFile {
     read(slice::from_ref(system.description()), file)
 }
 
-#[track_caller]
-fn read(systems: &[Arc<Description>], file: &str) -> ScenarioFile {
-    let bytes = fs::read(file).unwrap_or_else(|error| panic!("cannot read {file}: {error}"));
-    ScenarioFile::parse(systems, file, &bytes, &[]).unwrap_or_else(|error| panic!("{error}"))
-}
-
-/// As [`expect_ok_on`], for a scenario file of a system that comes with elara.
+/// Loads a scenario file of one of these systems.
 ///
 /// # Panics
-/// As [`expect_ok_on`] and [`load`].
-#[inline]
+/// As [`load_for`].
+#[must_use]
 #[track_caller]
-pub fn expect_ok(file: &str, seeds: RangeInclusive<u64>) {
-    let scenario = load(file);
-    let system = shipped(&scenario.system).unwrap_or_else(|error| panic!("{file}: {error}"));
-    expect_ok_on(system, &scenario, seeds);
+pub fn read(systems: &[Arc<Description>], file: &str) -> ScenarioFile {
+    let bytes = fs::read(file).unwrap_or_else(|error| panic!("cannot read {file}: {error}"));
+    ScenarioFile::parse(systems, file, &bytes, &[]).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Runs a scenario with each of these seeds in parallel, and expects every run to be ok. If the

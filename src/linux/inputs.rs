@@ -18,7 +18,9 @@ use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use elara_base::system::inputs::{Fingerprint, ListedName, RecordedFile, RecordedInputs};
+use elara_base::system::inputs::{
+    Fingerprint, ListedName, ReadInputs, RecordedFile, RecordedInputs,
+};
 use nix::libc;
 
 pub(crate) use self::machine::RealFile;
@@ -79,34 +81,8 @@ fn in_run<T>(action: impl FnOnce(&mut RunInputs) -> T) -> Option<T> {
     CURRENT.with_borrow_mut(|current| current.as_mut().map(action))
 }
 
-impl RunInputs {
-    /// The inputs of the current run so far.
-    #[must_use]
-    pub fn so_far() -> Option<Self> {
-        in_run(|run| run.clone())
-    }
-
-    /// Adds these inputs to those of the current run, which reuses work that depended on them.
-    /// Returns false, and adds nothing, if that run has another view of the machine.
-    #[must_use]
-    pub fn try_reuse(&self) -> bool {
-        let add = |run: &mut Self| {
-            let is_same = run.view == self.view;
-            if is_same {
-                // The record now applies only where it has applied in both runs.
-                run.restoration = run.restoration.min(self.restoration);
-                run.files.extend(self.files.clone());
-                run.listings.extend(self.listings.clone());
-            }
-            is_same
-        };
-        in_run(add).unwrap_or(false)
-    }
-
-    /// The record of these inputs. It reads the files, for their checksums. Paths that are not
-    /// UTF-8 are left out. `None` if the view's working directory is unknown or not UTF-8.
-    #[must_use]
-    pub fn record(&self) -> Option<RecordedInputs> {
+impl ReadInputs for RunInputs {
+    fn record(&self) -> Option<RecordedInputs> {
         let mut files = BTreeMap::new();
         for (path, file) in &self.files {
             files.insert(path, file.record(&self.view.real_path(path.as_ref())));
@@ -129,9 +105,7 @@ impl RunInputs {
         })
     }
 
-    /// The `PATH`, and the checksums of the installed programs and libraries that the run has used.
-    #[must_use]
-    pub fn fingerprint(&self) -> Fingerprint {
+    fn fingerprint(&self) -> Fingerprint {
         let installed = self.files.iter().filter_map(|(path, file)| {
             let path = path.to_str().filter(|path| indicates_version(path, file))?;
             let checksum = machine::checksum(&self.view.real_path(path.as_ref()))?;
@@ -141,10 +115,33 @@ impl RunInputs {
         Fingerprint(installed.chain(search_path).collect())
     }
 
-    /// In a replay: a message about each file that differs from the record.
-    #[must_use]
-    pub fn changes(&self) -> Vec<String> {
+    fn changes(&self) -> Vec<String> {
         self.view.changes(&self.files)
+    }
+}
+
+impl RunInputs {
+    /// The inputs of the current run so far.
+    #[must_use]
+    pub fn so_far() -> Option<Self> {
+        in_run(|run| run.clone())
+    }
+
+    /// Adds these inputs to those of the current run, which reuses work that depended on them.
+    /// Returns false, and adds nothing, if that run has another view of the machine.
+    #[must_use]
+    pub fn try_reuse(&self) -> bool {
+        let add = |run: &mut Self| {
+            let is_same = run.view == self.view;
+            if is_same {
+                // The record now applies only where it has applied in both runs.
+                run.restoration = run.restoration.min(self.restoration);
+                run.files.extend(self.files.clone());
+                run.listings.extend(self.listings.clone());
+            }
+            is_same
+        };
+        in_run(add).unwrap_or(false)
     }
 
     fn look_up(&mut self, path: &Path) -> RealFile {

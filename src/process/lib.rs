@@ -5,7 +5,7 @@
 //! program runs in virtual time, one thread at a time, and its files are on elara's disk. So runs
 //! are deterministic, power can fail, and failures can be shrunk.
 //!
-//! - [`hosts`]: the ways in which programs are nodes, with their checkers.
+//! - [`hosts`]: the ways in which programs are nodes, with their checkers. [`systems`]: their runs.
 //! - [`protocol`]: the messages. [`operations`]: those of services on tokio. [`names`] and
 //!   [`topology`]: the cluster, as programs see it.
 //! - [`program`]: the node. It runs the program on the kernel of `elara-linux`. [`command`]: how it
@@ -27,6 +27,7 @@ pub mod assertions;
 pub mod call_notes;
 mod claims;
 pub mod command;
+mod first_disks;
 mod guest;
 pub mod hosts;
 pub mod last_words;
@@ -38,6 +39,7 @@ pub mod protocol;
 pub mod servers;
 pub mod services;
 pub mod source;
+pub mod systems;
 mod test_output;
 pub mod topology;
 

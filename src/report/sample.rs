@@ -20,7 +20,8 @@ use elara_run::options::RunOptions;
 use elara_run::report::{
     Exposure, MessageCounts, Overview, RunReport, RunVerdict, ViolationReport,
 };
-use elara_run::run;
+use elara_run::run_on;
+use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_simulation::outcome::{FaultSpan, LeaderSpan, OperationCounts, RunPhase, TimelineStep};
 use elara_simulation::world::cluster::{Region, Topology};
@@ -360,7 +361,13 @@ pub fn traced() -> RunReport {
     }"#;
     let scenario = Scenario::parse("traced", scenario, &[]).expect("it is valid");
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    run(&scenario, &options).expect("it can be run")
+    run_on(system_of(&scenario), &scenario, &options).expect("it can be run")
+}
+
+/// The book's system that a scenario names.
+pub fn system_of(scenario: &Scenario) -> &'static dyn System {
+    let mut systems = elara_systems::SYSTEMS.iter();
+    systems.find(|system| system.description.name == scenario.system.name()).expect("it is shipped")
 }
 
 /// The run of [`split_brain`], with a trace of these facts of `e2`. Each has its time in

@@ -199,7 +199,12 @@ mod tests {
             events: 236,
         };
         Shrunk {
-            record: Scenario::new("coast", SystemChoice::named("raft-kv"), cluster).into(),
+            record: Scenario::new(
+                "coast",
+                SystemChoice::of(elara_systems::SYSTEMS[0].description.clone()),
+                cluster,
+            )
+            .into(),
             report: sample::split_brain(),
             explanation: Explanation {
                 violation: "c0's write of 7 to key 0 was acknowledged, and is lost".into(),

@@ -1,8 +1,7 @@
 //! The real files of a run of programs: their record, and their changes since a recording.
 
-use elara_base::system::inputs::{Fingerprint, RecordedInputs};
+use elara_base::system::inputs::{Fingerprint, ReadInputs, RecordedInputs};
 
-use crate::programs::RunInputs;
 use crate::report::RunReport;
 
 /// The number of changed files that are named. A new version of an interpreter changes hundreds.
@@ -18,17 +17,18 @@ pub fn record_inputs(run: &RunReport) -> Option<RecordedInputs> {
 /// The fingerprint of the packages that this run has used.
 #[must_use]
 pub fn fingerprint(run: &RunReport) -> Fingerprint {
-    run.inputs.as_ref().map(RunInputs::fingerprint).unwrap_or_default()
+    run.inputs.as_deref().map(ReadInputs::fingerprint).unwrap_or_default()
 }
 
 /// Names the files that differ from the `inputs` of the replayed scenario, if there are any.
 #[must_use]
 pub fn changed_inputs(replay: &RunReport) -> Option<String> {
-    describe_changes(replay.inputs.as_ref()?)
+    describe_changes(replay.inputs.as_deref()?)
 }
 
 /// Lists the files that differ from the recording; `None` if none does.
-pub(crate) fn describe_changes(inputs: &RunInputs) -> Option<String> {
+#[must_use]
+pub fn describe_changes(inputs: &dyn ReadInputs) -> Option<String> {
     let mut lines = inputs.changes();
     if lines.is_empty() {
         return None;

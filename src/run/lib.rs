@@ -1,5 +1,5 @@
-//! Runs a scenario. [`run`] is the one function behind the command line, the tests and every search
-//! over seeds: it looks up the system, switches patterns off, selects the checkers, simulates and
+//! Runs a scenario. [`run_on`] is the one function behind the command line, the tests and every search
+//! over seeds: it switches patterns off, selects the checkers, simulates and
 //! returns a report.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
@@ -13,14 +13,6 @@ mod experiment;
 mod notices;
 mod workload;
 pub mod options;
-#[cfg_attr(
-    not(all(
-        feature = "programs",
-        target_os = "linux",
-        any(target_arch = "x86_64", target_arch = "aarch64")
-    )),
-    path = "no_programs.rs"
-)]
 pub mod programs;
 pub mod repeat;
 pub mod report;
@@ -65,6 +57,7 @@ pub use crate::experiment::unused::not_tested;
 pub use crate::experiment::{QUIET_SEED, expand, has_quiet_seed, survives_steps};
 use crate::options::RunOptions;
 use crate::overview::RunContext;
+use crate::programs::Programs;
 use crate::report::{RunReport, StopCause};
 use crate::systems::{HostRecord, PlannedRun, System};
 
@@ -115,14 +108,6 @@ impl RunError {
     pub const fn of_machine(message: String) -> Self {
         Self { kind: RunErrorKind::Machine, message }
     }
-}
-
-/// Runs a scenario once.
-///
-/// # Errors
-/// As [`run_on`].
-pub fn run(scenario: &Scenario, options: &RunOptions) -> Result<RunReport, RunError> {
-    run_on(systems::shipped(&scenario.system)?, scenario, options)
 }
 
 /// Runs a scenario once, on the given system, such as one of your own nodes.
@@ -200,7 +185,9 @@ pub fn run_valid(
         with_simulation(system, scenario, options, |simulation, context| {
             let mut outcome = simulation.run_with_progress(&mut |now| {
                 options.progress.reached(now);
-                continue_unless(stop())
+                // After an error of the real machine, the rest of the run would be wasted.
+                let must_stop = stop() || system.programs().is_some_and(Programs::has_host_error);
+                if must_stop { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             });
             let mistake = take_mistake(&mut outcome);
             let load_began = outcome.load_began;
@@ -305,15 +292,6 @@ fn note_missing_actions(system: &dyn System, load_began: Option<Instant>, run: &
         };
         violation.message.push_str(note);
         violation.found.message = violation.found.message.clone().then(note);
-    }
-}
-
-/// Whether a simulation goes on. After an error of the real machine, that would be wasted.
-fn continue_unless(must_stop: bool) -> ControlFlow<()> {
-    if must_stop || programs::has_host_error() {
-        ControlFlow::Break(())
-    } else {
-        ControlFlow::Continue(())
     }
 }
 
@@ -440,8 +418,8 @@ fn simulate<T>(
     let without = scenario.patterns_off_with(&options.without);
 
     // Real servers begin with the disks that their `files` and `init` have prepared.
-    let first_disks = match &scenario.system.deployment {
-        Some(deployment) => programs::first_disks(deployment).map_err(RunError::new)?,
+    let first_disks = match system.programs().zip(scenario.system.deployment.as_ref()) {
+        Some((programs, deployment)) => programs.first_disks(deployment).map_err(RunError::new)?,
         None => [].into(),
     };
 

@@ -15,7 +15,6 @@ use elara_base::trace::Interest;
 use elara_base::words::format_duration;
 use elara_checkers::registry::{PANIC, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
-use elara_scenario::book::PATTERNS;
 use elara_scenario::checkers;
 use elara_scenario::{Annotations, Scenario};
 use elara_simulation::outcome::{FaultOrigin, FaultSpan, Outcome};
@@ -293,8 +292,12 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     let unreached =
         scenario.coverage.iter().filter(|point| !outcome.coverage.contains_key(point.as_str()));
     let partition_sides = |fault: &FaultSpan| Some((fault.index, sides(scenario, fault)?));
-    let disabled_patterns =
-        PATTERNS.iter().filter(|pattern| context.without.iter().any(|name| name == pattern.name));
+    let disabled_patterns = scenario
+        .system
+        .description
+        .catalog
+        .iter()
+        .filter(|pattern| context.without.iter().any(|name| name == pattern.name));
 
     let undecided =
         outcome.verdicts.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Unknown(_)));

@@ -13,7 +13,6 @@ use elara_scenario::expectations::RecordedFailure;
 
 use crate::inputs::changed_inputs;
 use crate::options::RunOptions;
-use crate::programs::{diverging_calls, uncontrolled_sources, with_call_notes};
 use crate::report::{RunReport, RunVerdict, ViolationReport};
 use crate::systems::System;
 use crate::{RunError, run_valid};
@@ -107,11 +106,13 @@ impl<'a> Repeater<'a> {
             return Ok(());
         }
 
-        let (found, sources) = if self.system.description().host.has_processes {
-            uncontrolled_sources(|| self.find_difference(run))
+        let mut found = Ok(None);
+        let mut search = || found = self.find_difference(run);
+        let sources = if let Some(programs) = self.system.programs() {
+            programs.watch_calls(&mut search)
         } else {
-            let found = self.find_difference(run);
-            (found, self.system.leaks())
+            search();
+            self.system.leaks()
         };
 
         let rare = || format!("the difference is intermittent: {RUNS} more runs were identical");
@@ -200,11 +201,11 @@ impl<'a> Repeater<'a> {
     /// one replaces it.
     fn find_difference(self, run: &mut RunReport) -> Result<Option<String>, RunError> {
         let traced = RunOptions { keep_trace: true, ..RunOptions::default() };
-        let first = with_call_notes(|| self.run_again(run, &traced))?;
+        let first = self.run_again(run, &traced)?;
 
         let mut difference = None;
         for _ in 1..RUNS {
-            let other = with_call_notes(|| self.run_again(run, &traced))?;
+            let other = self.run_again(run, &traced)?;
             difference = describe_difference([&first, &other]);
             keep_violation(run, other);
             if difference.is_some() {
@@ -330,5 +331,41 @@ fn first_difference([one, other]: [&[Event]; 2]) -> Option<(Option<&Event>, Opti
             (Some(one), Some(other)) if key(one) == key(other) && one.fact == other.fact => {}
             different => return Some(different),
         }
+    }
+}
+
+/// The system calls at which two runs of a program diverge. `runs` has the trace of each run, and
+/// the first event that differs.
+fn diverging_calls<'a>(runs: [(&'a [Event], &Event); 2]) -> Option<[&'a Event; 2]> {
+    let [one, other] = runs.map(|(trace, event)| calls_before(trace, event));
+    let (one, other) =
+        one.iter().zip(&other).find(|(one, other)| note_text(one) != note_text(other))?;
+    Some([one, other])
+}
+
+/// The system calls of the event's node since its previous input, from the notes in the trace.
+fn calls_before<'a>(trace: &'a [Event], last: &Event) -> Vec<&'a Event> {
+    let before = trace.iter().rev().skip_while(|event| event.number >= last.number);
+    let before = before.filter(|event| event.node == last.node);
+    let is_input = |event: &&Event| {
+        matches!(
+            event.fact,
+            Fact::Started { .. }
+                | Fact::Delivered { .. }
+                | Fact::Requested(_)
+                | Fact::TimerFired { .. }
+        )
+    };
+
+    let notes = before.take_while(|event| !is_input(event));
+    let mut calls: Vec<&Event> = notes.filter(|event| note_text(event).is_some()).collect();
+    calls.reverse();
+    calls
+}
+
+fn note_text(event: &Event) -> Option<&str> {
+    match &event.fact {
+        Fact::Note(note) => Some(&note.text),
+        _ => None,
     }
 }

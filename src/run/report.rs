@@ -16,6 +16,7 @@ use elara_base::node::Symptoms;
 use elara_base::primitives::ids::{ClientId, LogIndex, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
+use elara_base::system::inputs::ReadInputs;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, HostProfile};
 use elara_base::trace::{Endpoint, Event, Health};
 use elara_base::words::{Words, join_list};
@@ -36,7 +37,6 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::exposure::{Exposure, Search};
 pub use crate::notices::NoticeReport;
-use crate::programs::RunInputs;
 pub use crate::stop::{Busy, BusyAction, EarlyStop, StopCause};
 use crate::variations::VariationReport;
 pub use crate::verdict::NO_UPDATE;
@@ -162,7 +162,7 @@ pub struct RunReport {
     /// The inputs that the run's programs have read from the real machine, if it has programs.
     #[serde(skip)]
     #[doc(hidden)]
-    pub inputs: Option<RunInputs>,
+    pub inputs: Option<Arc<dyn ReadInputs>>,
 }
 
 impl RunReport {

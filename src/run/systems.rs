@@ -1,23 +1,19 @@
 //! Systems under test. A system creates the nodes of a run from the settings of a scenario.
-//!
-//! elara's own systems are found by name. Users build theirs in code, as a `Cluster`; both run in
-//! the same way.
 
 use std::sync::Arc;
 
 use elara_base::book::ShippedSystem;
 use elara_base::node::host::Host;
+use elara_base::system::inputs::ReadInputs;
 use elara_base::system::{Description, SystemConfig};
 use elara_base::trace::FaultKind;
 use elara_checkers::invariant::{Invariant, StateFormat};
 use elara_checkers::{Checker, Property};
-use elara_scenario::book::SYSTEMS;
-use elara_scenario::systems::SystemChoice;
 use elara_scenario::{Scenario, ScenarioError};
 
 use crate::RunError;
 use crate::options::RunOptions;
-use crate::programs::RunInputs;
+use crate::programs::Programs;
 use crate::report::ProcessorUsage;
 
 /// A system under test. One value serves many runs, on several threads.
@@ -93,6 +89,12 @@ pub trait System: Sync {
     fn machine_notice(&self) -> Option<&'static str> {
         None
     }
+
+    /// The runner of its nodes, if they are real programs.
+    #[doc(hidden)]
+    fn programs(&self) -> Option<&dyn Programs> {
+        None
+    }
 }
 
 /// A run whose random choices are made, as [`System::around_run`] sees it.
@@ -120,8 +122,10 @@ pub type HostResult = Result<HostRecord, RunError>;
 /// The facts about a run that only its host knows. Only real programs have any.
 #[derive(Default)]
 pub struct HostRecord {
-    pub(crate) inputs: Option<RunInputs>,
-    pub(crate) usage: Option<ProcessorUsage>,
+    /// The real files that they have read.
+    pub inputs: Option<Arc<dyn ReadInputs>>,
+    /// Their real cost, if the options ask for it.
+    pub usage: Option<ProcessorUsage>,
 }
 
 impl System for ShippedSystem {
@@ -132,22 +136,4 @@ impl System for ShippedSystem {
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {
         (self.host)(config)
     }
-}
-
-/// The systems that come with elara.
-#[must_use]
-pub fn all() -> Vec<&'static dyn System> {
-    SYSTEMS.iter().map(|system| system as &dyn System).collect()
-}
-
-/// Finds the system of a scenario among those that come with elara.
-///
-/// # Errors
-/// The system exists only in the code of a test.
-pub fn shipped(choice: &SystemChoice) -> Result<&'static dyn System, RunError> {
-    let found = all().into_iter().find(|system| system.description().name == choice.name());
-    found.ok_or_else(|| {
-        let name = choice.name();
-        RunError::new(format!("the system `{name}` is built in code; run the test that defines it"))
-    })
 }

@@ -2,11 +2,13 @@
 
 use elara_checkers::{Category, RegistryEntry};
 
-use crate::book;
-
-/// All checkers of this build. Each crate of checkers lists its own.
+/// All checkers. Each crate of checkers lists its own.
 pub fn checkers() -> impl Iterator<Item = &'static RegistryEntry> {
-    let crates = [elara_checkers::CHECKERS, elara_transactions::CHECKERS, book::CHECKERS];
+    let crates = [
+        elara_checkers::CHECKERS,
+        elara_transactions::CHECKERS,
+        elara_specialized_checkers::CHECKERS,
+    ];
     crates.into_iter().flatten().copied().flatten()
 }
 

@@ -11,7 +11,6 @@
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
-pub mod book;
 pub mod checkers;
 mod cluster;
 mod codec;
@@ -76,7 +75,6 @@ use elara_simulation::world::options::{
 use elara_workloads::commands::COMMANDS;
 use serde_json::Value;
 
-use crate::book::descriptions;
 use crate::codec::{Codec, DURATION, POSITIVE_DURATION, PROBABILITY, TEXT, number, object, word};
 pub use crate::encoding::as_utf8;
 use crate::error::{Decoded, Problem};
@@ -248,7 +246,12 @@ impl Scenario {
     /// # Errors
     /// The first problem, with its location and the fix.
     pub fn parse(file: &str, bytes: &[u8], overrides: &[String]) -> Result<Self, ScenarioError> {
-        Ok(ScenarioFile::parse(&descriptions(), file, bytes, overrides)?.scenario)
+        let mut systems = Vec::new();
+        // The core's only use of the book. This function is public, and has no argument for it.
+        #[cfg(feature = "book")]
+        systems.extend(elara_systems::SYSTEMS.iter().map(|system| system.description.clone()));
+        systems.extend([SystemChoice::own().description]);
+        Ok(ScenarioFile::parse(&systems, file, bytes, overrides)?.scenario)
     }
 
     /// The scenario with one field changed, in the syntax of `--set`: `network.loss=0.05`. This is

@@ -11,7 +11,6 @@ use elara_base::system::{DEFAULT_DESCRIPTION, Description, OptionKind, OptionVal
 use elara_simulation::world::cluster::Topology;
 use serde_json::{Value, json};
 
-use crate::book::{descriptions, synonyms};
 use crate::codec::{Codec, object};
 use crate::entries::read_pairs;
 use crate::error::{Decoded, Problem};
@@ -56,18 +55,6 @@ impl SystemChoice {
     #[must_use]
     pub fn own() -> Self {
         Self::of(Arc::clone(&DEFAULT_DESCRIPTION))
-    }
-
-    /// The system of this name that comes with elara, with default options.
-    ///
-    /// # Panics
-    /// If there is none.
-    #[must_use]
-    pub fn named(name: &str) -> Self {
-        let found = descriptions().into_iter().find(|system| system.name == name);
-        Self::of(found.unwrap_or_else(|| {
-            panic!("no system `{name}` comes with elara's feature `book`, or that feature is off")
-        }))
     }
 
     /// Adds an option.
@@ -274,7 +261,10 @@ fn check_pattern(system: &Description, name: &str) -> Result<(), UnknownPattern>
         return Ok(());
     }
 
-    let known = names.map(|name| KnownName { name, synonyms: synonyms(name) });
+    let known = names.map(|name| {
+        let pattern = system.catalog.iter().find(|pattern| pattern.name == name);
+        KnownName { name, synonyms: pattern.map_or(&[], |pattern| pattern.synonyms) }
+    });
     let problem = format!("{} has no pattern `{}` to switch off", system.name, shorten(name));
     Err(UnknownPattern { problem, hint: suggest::name_hint(name, known) })
 }

@@ -90,6 +90,7 @@ fn base_description(name: &'static str) -> Description {
         ships_with_elara: true,
         has_closed_names: true,
         explained_by: ExplainedBy::Claims,
+        catalog: elara_patterns::PATTERNS,
         ..Description::new(name)
     }
 }

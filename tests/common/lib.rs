@@ -9,6 +9,7 @@
 #![allow(clippy::new_without_default, reason = "a default must not create a folder")]
 #![allow(clippy::missing_errors_doc, reason = "the error is the message of a failed test")]
 
+pub mod book;
 pub mod builder;
 pub mod clusters;
 #[cfg(target_os = "linux")]
@@ -39,9 +40,9 @@ use std::process::{Child, Command, Output};
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use elara::book::descriptions;
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
-use elara_scenario::book::descriptions;
 use elara_scenario::{Scenario, ScenarioError, ScenarioFile};
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::ScheduledFault;
@@ -184,7 +185,7 @@ pub fn run(scenario: &Scenario, seed: u64, without: &[String]) -> RunReport {
 pub fn run_file(file: &ScenarioFile, seed: u64, without: &[String]) -> RunReport {
     let options =
         RunOptions { seed: Some(seed), without: without.to_vec(), ..RunOptions::of_file(file) };
-    elara_run::run(&file.scenario, &options).unwrap_or_else(|error| panic!("{error}"))
+    crate::book::run(&file.scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// The message of a failed expectation: enough to run it again.

@@ -37,7 +37,8 @@ pub fn tool(name: &str) {
 /// Fails unless elara can trace a program.
 #[track_caller]
 pub fn ptrace() {
-    let is_supported = !elara_run::programs::programs().is_empty();
+    let is_supported =
+        cfg!(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")));
     assert!(is_supported, "this test needs Linux on x86-64 or arm64");
 
     #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]

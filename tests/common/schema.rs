@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use elara_run::systems::all;
+use elara::book::systems;
 use elara_scenario::ScenarioFile;
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use serde_json::Value;
 pub fn schema() -> &'static Value {
     static SCHEMA: LazyLock<Value> = LazyLock::new(|| {
         let systems: Vec<_> =
-            all().into_iter().map(|system| system.description().clone()).collect();
+            systems().into_iter().map(|system| system.description().clone()).collect();
         elara_scenario::schema::schema(&systems, &[])
     });
     &SCHEMA

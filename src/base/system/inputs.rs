@@ -3,9 +3,34 @@
 //! A race repeats only if the program makes the same system calls again. One more folder on the
 //! `PATH` or a newer modification time changes them, so a recorded failure has all of this.
 
+use std::fmt::Debug;
+use std::panic::RefUnwindSafe;
+
 use serde::{Deserialize, Serialize};
 
 use crate::primitives::sorted::SortedMap;
+
+/// All that the programs of a run have seen of the real machine.
+pub trait ReadInputs: Debug + Send + Sync + RefUnwindSafe {
+    /// Their record. It reads the files, for their checksums. Paths that are not UTF-8 are left
+    /// out. `None` if the working directory is unknown or not UTF-8.
+    fn record(&self) -> Option<RecordedInputs>;
+
+    /// The `PATH`, and the checksums of the installed programs and libraries that the run has used.
+    fn fingerprint(&self) -> Fingerprint;
+
+    /// In a replay: a message about each file that differs from the record.
+    fn changes(&self) -> Vec<String>;
+}
+
+/// Two reports of a run are equal if it has met the same changes.
+impl PartialEq for dyn ReadInputs {
+    fn eq(&self, other: &Self) -> bool {
+        self.changes() == other.changes()
+    }
+}
+
+impl Eq for dyn ReadInputs {}
 
 /// The real machine, as the programs of a recorded failure saw it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

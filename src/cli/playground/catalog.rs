@@ -5,7 +5,6 @@ use std::path::Path;
 
 use elara_base::book::{Pattern, PatternOrigin};
 use elara_base::system::{Ablation, Description};
-use elara_scenario::book::PATTERNS;
 use elara_scenario::{KnownName, ScenarioFile, did_you_mean};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -71,7 +70,7 @@ impl Catalog {
         let mut scenarios = program.shipped.scenarios();
         // The playground never starts real programs, so leave out the scenarios that do.
         scenarios.retain(|(name, file)| program.admit_simulated(name, &file.scenario).is_ok());
-        let mut lessons = lessons(&scenarios);
+        let mut lessons = lessons(program.shipped.patterns(), &scenarios);
 
         let names = scenarios.iter().map(|(name, _)| name.as_str());
         let default = lessons.iter().map(|lesson| &*lesson.name).chain(names).next();
@@ -135,7 +134,7 @@ fn select(
     // If nothing has this name, a similar lesson is a better hint than the usual error.
     let text = files::read_scenario(name, &program.shipped).map_err(|failure| {
         let is_unknown = !is_user_file && !path.exists() && !path.with_extension("json").exists();
-        match similar_lessons(name, lessons) {
+        match similar_lessons(name, program.shipped.patterns(), lessons) {
             Some(question) if is_unknown => {
                 Failure::Other(format!("there is no file and no lesson `{name}`; {question}"))
             }
@@ -166,11 +165,11 @@ fn select(
 }
 
 /// A "did you mean" hint, from the lessons' names, their patterns' synonyms and their titles.
-fn similar_lessons(name: &str, lessons: &[LessonEntry]) -> Option<String> {
+fn similar_lessons(name: &str, catalog: &[Pattern], lessons: &[LessonEntry]) -> Option<String> {
     let titles: Vec<String> = lessons.iter().map(|lesson| lesson.title.to_lowercase()).collect();
     let synonyms: Vec<Vec<&str>> = zip(lessons, &titles)
         .map(|(lesson, title)| {
-            let pattern = PATTERNS.iter().filter(|pattern| pattern.name == lesson.name);
+            let pattern = catalog.iter().filter(|pattern| pattern.name == lesson.name);
             let words = title.split([' ', '(', ')', ':']).filter(|word| !word.is_empty());
             words.chain(pattern.flat_map(|pattern| pattern.synonyms).copied()).collect()
         })
@@ -187,9 +186,8 @@ fn system_json(system: &Description) -> Value {
 }
 
 /// The lessons whose scenarios this program has, in the order of the contents.
-fn lessons(scenarios: &[(String, ScenarioFile)]) -> Vec<LessonEntry> {
-    let book =
-        PATTERNS.iter().filter(|pattern| matches!(pattern.origin, PatternOrigin::Chapter(_)));
+fn lessons(catalog: &[Pattern], scenarios: &[(String, ScenarioFile)]) -> Vec<LessonEntry> {
+    let book = catalog.iter().filter(|pattern| matches!(pattern.origin, PatternOrigin::Chapter(_)));
     let names = (STORIES.iter().map(|name| (*name, "stories")))
         .chain(book.map(|pattern| (pattern.name, "book")))
         .chain(FURTHER_LESSONS.map(|name| (name, "further")));
@@ -208,9 +206,10 @@ fn entry(
     let (path, ScenarioFile { scenario, annotations }) =
         scenarios.iter().find(|(path, _)| *path == wanted)?;
 
-    let same_name = PATTERNS.iter().find(|pattern| pattern.name == name);
+    let catalog = scenario.system.description.catalog;
+    let same_name = catalog.iter().find(|pattern| pattern.name == name);
     let is_off = |pattern: &&Pattern| scenario.without.iter().any(|off| off == pattern.name);
-    let pattern = same_name.or_else(|| PATTERNS.iter().find(is_off))?;
+    let pattern = same_name.or_else(|| catalog.iter().find(is_off))?;
     let ablations = &scenario.system.description.ablations;
 
     let (chapter, publication) = match same_name.map(|pattern| pattern.origin) {

@@ -9,7 +9,6 @@ use elara_base::primitives::time::Instant;
 use elara_diagnosis::operation::DiskOperation;
 use elara_diagnosis::subject::{CrashPoint, StateResult, StateVerdict, Subject};
 use elara_run::options::RunOptions;
-use elara_run::programs::source_location_of_disk_call;
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::Target;
 
@@ -176,15 +175,15 @@ impl Subject for ScenarioSubject<'_> {
     /// For a real program, that takes a further run.
     fn place(&self, operation: usize) -> Option<String> {
         let OperationMoment { node, caller, .. } = self.moments[operation];
-        if !self.trials.system.description().host.has_processes {
+        let Some(programs) = self.trials.system.programs() else {
             // An async node's files call the disk later, from elara's code, so that caller is
             // useless.
             let is_async = |file: &str| file.contains("src/tokio/") || file.contains("elara-tokio");
             let caller = caller.filter(|caller| !is_async(caller.file()));
             return caller.map(|caller| format!("{}:{}", caller.file(), caller.line()));
-        }
+        };
 
-        source_location_of_disk_call(node, self.operations[operation].call, || {
+        programs.place_of_disk_call(node, self.operations[operation].call, &|| {
             _ = self.trials.report(&self.scenario, RunOptions::default());
         })
     }

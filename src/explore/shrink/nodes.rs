@@ -285,7 +285,11 @@ mod tests {
         let cluster = Topology::of_size(4);
         Scenario {
             faults: vec![ScheduledFault::new(Instant::ZERO, fault)],
-            ..Scenario::new("four", SystemChoice::named("raft-kv"), cluster)
+            ..Scenario::new(
+                "four",
+                SystemChoice::of(elara_systems::SYSTEMS[0].description.clone()),
+                cluster,
+            )
         }
     }
 

@@ -306,7 +306,11 @@ mod tests {
         Scenario {
             faults: millis.iter().map(pause).collect(),
             duration: Duration::from_secs(10),
-            ..Scenario::new("pauses", SystemChoice::named("raft-kv"), Topology::of_size(3))
+            ..Scenario::new(
+                "pauses",
+                SystemChoice::of(elara_systems::SYSTEMS[0].description.clone()),
+                Topology::of_size(3),
+            )
         }
     }
 

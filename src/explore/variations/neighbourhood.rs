@@ -371,7 +371,7 @@ fn renumber_fates(scenario: &mut Scenario, random: &mut Stream) {
 
 #[cfg(test)]
 mod tests {
-    use elara_run::systems::shipped;
+    use elara_systems::SYSTEMS;
 
     use super::*;
     use crate::trials::TrialBudget;
@@ -385,7 +385,7 @@ mod tests {
             "workload": { "clients": [{ "count": 1 }],
                 "script": [{ "client": 0, "at": "20ms", "do": "read", "key": 0 }] } }"#;
         let record = ScenarioFile::from(Scenario::parse("a", json, &[]).unwrap());
-        let system = shipped(&record.scenario.system).unwrap();
+        let system = SYSTEMS.iter().find(|system| system.description.name == "lsm-store").unwrap();
 
         let delays = Trials::scope(system, None, TrialBudget::until(&|| false), |trials| {
             let around = Neighbourhood::new(trials, &record, "linearizability");

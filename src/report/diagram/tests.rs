@@ -10,9 +10,7 @@ use elara_explanation::Explanation;
 use elara_explore::shrink::explained::explain;
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
-use elara_run::run;
-use elara_run::systems::shipped;
-use elara_scenario::book::descriptions;
+use elara_run::run_on;
 use elara_scenario::{Scenario, ScenarioFile};
 
 use super::*;
@@ -39,9 +37,11 @@ fn explained(name: &str) -> (RunReport, Explanation) {
     let file = format!("scenarios/without/{name}.json");
     let bytes = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&file))
         .expect("shipped");
-    let record = ScenarioFile::parse(&descriptions(), &file, &bytes, &[]).expect("it is valid");
+    let systems: Vec<_> =
+        elara_systems::SYSTEMS.iter().map(|one| one.description.clone()).collect();
+    let record = ScenarioFile::parse(&systems, &file, &bytes, &[]).expect("it is valid");
 
-    let system = shipped(&record.scenario.system).expect("it comes with elara");
+    let system = sample::system_of(&record.scenario);
     let checker = &record.annotations.failure.as_ref().expect("it records a failure").id.checker;
     let replay = explain(system, &record, checker).expect("it fails");
     (replay.report, replay.explanation)
@@ -182,7 +182,11 @@ fn the_leaders_of_several_groups_are_distinguishable() {
       "faults": [{ "at": "900ms", "partition": ["n1", ["n2", "n3"]], "for": "1ms" }]
     }"#;
     let scenario = Scenario::parse("groups", scenario, &[]).expect("it is valid");
-    let run = run(&scenario, &RunOptions { keep_trace: true, ..RunOptions::default() });
+    let run = run_on(
+        sample::system_of(&scenario),
+        &scenario,
+        &RunOptions { keep_trace: true, ..RunOptions::default() },
+    );
 
     let scene = Scene::of(&run.expect("it runs"), None);
     check_overview("groups", &scene);

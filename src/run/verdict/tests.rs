@@ -28,7 +28,8 @@ fn level_properties() -> impl Iterator<Item = Property> {
 fn properties() -> Vec<Property> {
     let mut all: Vec<Property> = checkers::checkers().map(|entry| entry.property).collect();
     all.extend(level_properties());
-    all.extend(crate::programs::programs().iter().flat_map(|host| host.properties()));
+    #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+    all.extend(elara_process::systems::programs().iter().flat_map(|host| host.properties()));
     all.extend([When::Always, When::Eventually].map(|when| Property::new("closure", when)));
     all
 }

@@ -35,7 +35,7 @@ fn scenario(text: &str) -> Scenario {
 
 fn run(scenario: &Scenario, seed: u64) -> RunReport {
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    elara_run::run(scenario, &options).expect("a run")
+    support::book::run(scenario, &options).expect("a run")
 }
 
 /// Returns how many operations ended ok.
@@ -66,9 +66,12 @@ fn stretched(times: u64) -> Scenario {
 pub fn failing(times: u64) -> u64 {
     let (scenario, without) = (stretched(times), vec!["majority-quorum".to_owned()]);
     let options = RunOptions { without, ..RunOptions::default() };
-    assert!(!elara_run::run(&scenario, &options).expect("a run").violations.is_empty(), "it fails");
+    assert!(
+        !support::book::run(&scenario, &options).expect("a run").violations.is_empty(),
+        "it fails"
+    );
     let run =
-        elara_run::run(&scenario, &RunOptions { keep_events: true, ..options }).expect("a run");
+        support::book::run(&scenario, &RunOptions { keep_events: true, ..options }).expect("a run");
     assert!(Explanation::of_first(&scenario, &run).is_some_and(|it| it.first_mistake().is_some()));
     run.events
 }
@@ -77,7 +80,7 @@ pub fn failing(times: u64) -> u64 {
 pub fn page(times: u64) -> u64 {
     let (scenario, without) = (stretched(times), vec!["majority-quorum".to_owned()]);
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
-    let run = elara_run::run(&scenario, &options).expect("a run");
+    let run = support::book::run(&scenario, &options).expect("a run");
     let scene = Scene::of(&run, Explanation::of_first(&scenario, &run).as_ref());
     assert!(!page::render(&RunPage { run: &run, scene: &scene, scenario: "" }).is_empty());
     run.events

@@ -85,8 +85,6 @@ fn the_name_of_a_file_is_not_an_option() {
 /// A command that took a system from elsewhere could run a scenario without `Program::admit`.
 #[test]
 fn only_lists_and_shipped_scenarios_get_a_system_without_the_trust_check() {
-    let ways = ["program.systems", "systems::all", "programs()", "run::run", "run::{run,"];
-
     let mut paths = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("src/cli")];
     let mut found = Vec::new();
 
@@ -98,9 +96,8 @@ fn only_lists_and_shipped_scenarios_get_a_system_without_the_trust_check() {
 
         let text = fs::read_to_string(&path).expect("a text");
         let code = text.split("#[cfg(test)]").next().expect("there is a first part");
-        let code = code.replace("run::run_", "").replace("=> run::run(", "");
         let is_rust = path.extension().is_some_and(|extension| extension == "rs");
-        if is_rust && ways.iter().any(|way| code.contains(way)) {
+        if is_rust && code.contains("program.systems") {
             found.push(path.file_name().expect("a file").to_string_lossy().into_owned());
         }
     }

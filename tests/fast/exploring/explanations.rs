@@ -40,7 +40,7 @@ fn runs() -> (Scenario, [RunReport; 2]) {
         Scenario::parse("test", SNAPSHOT_AFTER_EACH_ENTRY.as_bytes(), &[]).expect("it is right");
     let runs = [Vec::new(), vec!["write-ahead-log".to_owned()]].map(|without| {
         let options = RunOptions { without, keep_events: true, ..RunOptions::default() };
-        elara_run::run(&scenario, &options).expect("it runs")
+        support::book::run(&scenario, &options).expect("it runs")
     });
     (scenario, runs)
 }
@@ -172,7 +172,7 @@ fn each_outage_of_a_power_failure_that_repeats_is_a_step() {
     let without = vec!["write-ahead-log".to_owned()];
     let options = RunOptions { without, keep_events: true, ..RunOptions::default() };
     let run = first_failure(|seed| {
-        elara_run::run(&Scenario { seed, ..scenario.clone() }, &options).expect("it runs")
+        support::book::run(&Scenario { seed, ..scenario.clone() }, &options).expect("it runs")
     });
 
     let explanation = Explanation::of(&scenario, &run, &run.violations[0]);

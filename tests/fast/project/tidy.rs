@@ -53,7 +53,7 @@ const DETERMINISTIC: &[&str] = &[
     "patterns",
     "checkers",
     "transactions",
-    "book-checkers",
+    "specialized-checkers",
     "workloads",
     "simulation",
     "systems",
@@ -253,7 +253,7 @@ fn systems_name_the_patterns_that_they_use() {
     };
 
     let mut problems = Vec::new();
-    for system in elara_scenario::book::descriptions() {
+    for system in elara::book::descriptions() {
         // Follow the components that the system uses, and those that they use.
         let mut modules = vec![format!("systems/{}", system.name.replace('-', "_"))];
         let mut patterns = BTreeSet::new();
@@ -279,7 +279,7 @@ fn systems_name_the_patterns_that_they_use() {
 #[test]
 fn a_system_can_switch_off_every_pattern_that_it_lists() {
     let mut problems = Vec::new();
-    for system in elara_scenario::book::descriptions() {
+    for system in elara::book::descriptions() {
         let has_switch = |name: &str| system.ablations.iter().any(|ablation| ablation.name == name);
         for name in system.presentation.patterns.iter().filter(|name| !has_switch(name)) {
             problems.push(format!("{}: add {name} to its `ablations.rs`", system.name));

@@ -4,7 +4,6 @@
 use elara::book::SCENARIOS;
 use elara_base::primitives::file_system::FileSystem;
 use elara_base::system::{Description, NodeKind};
-use elara_scenario::systems::SystemChoice;
 use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::world::cluster::Topology;
 use serde_json::{Value, json};
@@ -82,7 +81,7 @@ fn every_key_is_in_the_reference() {
     schema::keys(schema(), &mut keys);
 
     // `elara explain` describes what belongs to one system.
-    let systems = elara_scenario::book::descriptions();
+    let systems = elara::book::descriptions();
     let options = systems.iter().flat_map(|system| &system.options).map(|option| option.name);
     let functions = systems.iter().flat_map(|system| system.functions).copied();
     let explained: Vec<&str> = options.chain(functions).collect();
@@ -124,7 +123,7 @@ fn a_new_scenario_in_code_has_the_defaults_of_a_file() {
         r#"{ "elara": 1, "name": "short", "duration": "10s", "#,
         r#""system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 } }"#
     );
-    let in_code = Scenario::new("short", SystemChoice::named("raft-kv"), Topology::of_size(3));
+    let in_code = Scenario::new("short", support::book::choice("raft-kv"), Topology::of_size(3));
     assert_eq!(parse(text), Ok(in_code.into()));
 }
 

@@ -10,9 +10,8 @@ use elara_base::primitives::time::Instant;
 use elara_base::system::OptionValue;
 use elara_explore::shrink::{ShrinkOptions, shrink};
 use elara_explore::sweep::{SweepOptions, sweep};
+use elara_run::expand;
 use elara_run::options::RunOptions;
-use elara_run::systems::shipped;
-use elara_run::{expand, run};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
@@ -24,6 +23,8 @@ use elara_simulation::world::fault::{
 };
 use elara_simulation::world::nemesis::Nemesis;
 use elara_simulation::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
+use support::book::run;
+use support::book::shipped;
 
 fn with_function(system: SystemChoice, function: &str) -> Scenario {
     Scenario {
@@ -35,8 +36,8 @@ fn with_function(system: SystemChoice, function: &str) -> Scenario {
 
 #[test]
 fn run_sweep_and_shrink_refuse_a_misspelt_function() {
-    let scenario = with_function(SystemChoice::named("raft-kv"), "wirte");
-    let system = shipped(&scenario.system).expect("it is shipped");
+    let scenario = with_function(support::book::choice("raft-kv"), "wirte");
+    let system = shipped(&scenario.system);
     let options = ShrinkOptions {
         checker: None,
         runs_max: 1,
@@ -68,7 +69,7 @@ fn base() -> Scenario {
         workload: WorkloadOptions::of(1, &[("write", 1), ("read", 1), ("cas", 1)]),
         ..Scenario::new(
             "drawn",
-            SystemChoice::named("raft-kv"),
+            support::book::choice("raft-kv"),
             Topology { regions, ..Topology::of_size(5) },
         )
     }

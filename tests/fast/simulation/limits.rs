@@ -12,7 +12,7 @@ use elara_explore::summary::Stopped;
 use elara_explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
 use elara_run::options::RunOptions;
 use elara_run::report::{BusyAction, RunReport, RunVerdict, StopCause};
-use elara_run::{run_on, run_until, systems};
+use elara_run::{run_on, run_until};
 use support::clusters::opaque;
 use support::storm::{self, Storm, storm};
 use temp_dir::TempDir;
@@ -154,7 +154,7 @@ fn an_interrupted_failure_is_replayed_up_to_the_same_event() {
 fn the_end_of_a_sweep_or_of_shrinking_stops_the_run_that_is_under_way() {
     let mut scenario = support::load("scenarios/west-coast-partition.json");
     scenario.duration = Duration::from_secs(36_000);
-    let system = systems::shipped(&scenario.system).expect("it is shipped");
+    let system = support::book::shipped(&scenario.system);
 
     let is_late = true_from_third_call();
     let mut observer =

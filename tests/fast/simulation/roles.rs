@@ -31,7 +31,7 @@ fn scenario(changes: &[&str]) -> Result<Scenario, ScenarioError> {
 
 fn run(change: &str) -> RunReport {
     let options = RunOptions { keep_events: true, ..RunOptions::default() };
-    elara_run::run(&scenario(&[change]).unwrap(), &options).unwrap()
+    support::book::run(&scenario(&[change]).unwrap(), &options).unwrap()
 }
 
 #[test]

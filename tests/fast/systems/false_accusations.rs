@@ -32,7 +32,7 @@ fn run(system: &str, set: &[&str]) -> (Vec<String>, RunReport) {
         .into_iter()
         .map(|warning| warning.message)
         .collect();
-    (warnings, elara_run::run(&scenario, &options).expect("it can be run"))
+    (warnings, support::book::run(&scenario, &options).expect("it can be run"))
 }
 
 #[test]
@@ -210,7 +210,7 @@ fn a_backlog_hides_no_system_that_never_recovers() {
 /// The number of aborts that were decided after all participants had voted yes.
 fn aborts_despite_all_votes(scenario: &Scenario) -> usize {
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let run = elara_run::run(scenario, &options).expect("it can be run");
+    let run = support::book::run(scenario, &options).expect("it can be run");
     assert!(run.violations.is_empty(), "{run}");
 
     let mut needed = BTreeMap::new();

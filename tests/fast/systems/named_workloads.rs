@@ -160,7 +160,7 @@ mod of_servers {
     }
 
     fn parse_text(text: &str, changes: &[&str]) -> Result<Scenario, String> {
-        let known: Vec<_> = elara_run::programs::programs()
+        let known: Vec<_> = elara_process::systems::programs()
             .into_iter()
             .map(|system| system.description().clone())
             .collect();

@@ -187,6 +187,6 @@ fn final_reads_continue_as_long_as_they_make_progress() {
         "system": { "kind": "raft-kv" },
         "workload": { "keys": 60, "think": "1s", "clients": [{ "count": 1 }] } }"#;
     let scenario = Scenario::parse("slow", text.as_bytes(), &[]).expect("it is right");
-    let run = elara_run::run(&scenario, &RunOptions::default()).expect("it runs");
+    let run = support::book::run(&scenario, &RunOptions::default()).expect("it runs");
     assert_eq!(run.verdict, RunVerdict::Ok, "{:?}", run.unknown_because);
 }

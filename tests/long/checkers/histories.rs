@@ -52,7 +52,7 @@ fn run(scenario: &Scenario, without: &[String], seed: u64) -> RunReport {
     let seed = Some(seed);
     let without = without.to_vec();
     let options = RunOptions { seed, without, keep_history: true, ..RunOptions::default() };
-    elara_run::run(scenario, &options).expect("it runs")
+    support::book::run(scenario, &options).expect("it runs")
 }
 
 #[test]

@@ -9,11 +9,11 @@ use elara_explore::testing::{CaseRole, ShrinkBudget, check_case};
 use elara_report::ablate::AblationReport;
 use elara_report::text::{Detail, Style};
 use elara_report::{self as report, junit};
-use elara_run::systems::shipped;
 use elara_scenario::expectations::{Checks, PairedRun};
 use elara_scenario::{Scenario, ScenarioFile};
 use expect_test::expect_file;
 use serde_json::Value;
+use support::book::shipped;
 
 /// The files of the shortest failure without each pattern.
 fn records() -> Vec<String> {
@@ -100,7 +100,7 @@ fn first_id(text: &str) -> Option<&str> {
 
 /// Everything that a search or a test prints about the failure of this scenario with its seed.
 fn reports(scenario: &Scenario, checker: &str) -> Vec<String> {
-    let system = shipped(&scenario.system).expect("it comes with elara");
+    let system = shipped(&scenario.system);
     let verbose = Style { detail: Detail::Verbose, ..Style::default() };
 
     let seeds = Seeds { from: scenario.seed, to: scenario.seed };

@@ -16,9 +16,9 @@ use elara_report::animation::Animation;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_run::run;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Expectation;
+use support::book::run;
 
 /// The events up to a frame.
 struct TracePrefix<'a> {

@@ -48,7 +48,8 @@ impl Visit {
     fn of(file: ScenarioFile, path: String) -> Self {
         let options = RunOptions { keep_trace: true, ..RunOptions::of_file(&file) };
         let scenario = file.scenario;
-        let run = elara_run::run(&scenario, &options).unwrap_or_else(|why| panic!("{path}: {why}"));
+        let run =
+            support::book::run(&scenario, &options).unwrap_or_else(|why| panic!("{path}: {why}"));
         let animation = Animation::of(
             &run,
             &Scene::outline(&run, Explanation::of_first(&scenario, &run).as_ref()),

@@ -7,7 +7,7 @@ use std::num::NonZeroU64;
 use elara_explore::seeds::Seeds;
 use elara_explore::summary::SweepReport;
 use elara_explore::sweep::{SweepOptions, sweep};
-use elara_run::systems::shipped;
+use support::book::shipped;
 
 /// Scenarios with random faults, and patterns that break something in them.
 const BUGS: &[(&str, &[&str])] = &[
@@ -31,7 +31,7 @@ fn sweep_without(system: &str, without: &[&str], failures_max: Option<NonZeroU64
         ..SweepOptions::default()
     };
 
-    let system = shipped(&scenario.system).expect("it comes with elara");
+    let system = shipped(&scenario.system);
     sweep(system, &scenario, &options).expect("it runs")
 }
 

@@ -100,7 +100,7 @@ fn harmless_faults_do_not_change_the_root_cause() {
     let text = include_bytes!("../../../scenarios/west-coast-partition.json");
     let scenario = Scenario::parse("west", text, &changes).expect("it is right");
 
-    let run = elara_run::run(&scenario, &traced(&["majority-quorum"])).expect("it runs");
+    let run = support::book::run(&scenario, &traced(&["majority-quorum"])).expect("it runs");
     let (explanation, text) = checked_explanation(&scenario, &run);
 
     let mistake = explanation.first_mistake().map(ExplanationStep::sentence).unwrap_or_default();
@@ -111,7 +111,7 @@ fn harmless_faults_do_not_change_the_root_cause() {
 #[test]
 fn a_report_numbers_its_steps_without_gaps_and_verbose_has_all() {
     let scenario = support::load(support::POWER_FAILURE);
-    let run = elara_run::run(&scenario, &traced(&["write-ahead-log"])).expect("it runs");
+    let run = support::book::run(&scenario, &traced(&["write-ahead-log"])).expect("it runs");
 
     let command = ["run", "total-power-failure", "--without", "write-ahead-log", "-v"];
     let [short, verbose] = [&command[..4], &command].map(|arguments| {

@@ -7,7 +7,7 @@ use elara::crash_test::FileSystem;
 use elara_crash_test::scenario::{ScenarioCrashReport, crash_test_scenario};
 use elara_crash_test::search::CrashOptions;
 use elara_run::report::RunVerdict;
-use elara_run::systems::shipped;
+use support::book::shipped;
 
 fn crash_test_without(without: &[&str]) -> ScenarioCrashReport {
     let mut scenario = support::load(support::POWER_FAILURE);
@@ -19,7 +19,7 @@ fn crash_test_without(without: &[&str]) -> ScenarioCrashReport {
         ..CrashOptions::default()
     };
 
-    let system = shipped(&scenario.system).expect("it comes with elara");
+    let system = shipped(&scenario.system);
     crash_test_scenario(system, &scenario, Some(Duration::from_millis(400)), &options)
         .expect("it runs")
 }

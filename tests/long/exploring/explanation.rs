@@ -14,11 +14,11 @@ use elara_explore::shrink::explained::explain;
 use elara_report::shrink::explanation_text;
 use elara_run::options::RunOptions;
 use elara_run::run_on;
-use elara_run::systems::shipped;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Topology;
+use support::book::shipped;
 use support::clusters::opaque;
 
 /// Systems whose rules few readers know. Their explanations have few steps.
@@ -193,7 +193,7 @@ fn an_explanation_keeps_the_order_of_a_node_and_blames_no_deposed_leader_for_an_
 fn explanation_problem(pattern: &str, causes: &[&str]) -> Option<String> {
     let record = support::load_file(&format!("scenarios/without/{pattern}.json"));
     let scenario = &record.scenario;
-    let system = shipped(&scenario.system).expect("it comes with elara");
+    let system = shipped(&scenario.system);
     let checker = &record.annotations.failure.as_ref().expect("it records a failure").id.checker;
     let explanation = explain(system, &record, checker).expect("it fails").explanation;
     let text = explanation.lines().join("\n");
@@ -233,7 +233,7 @@ fn the_first_step_is_the_write_that_was_lost() {
     let scenario = support::load(support::POWER_FAILURE);
     let without = vec!["write-ahead-log".to_owned()];
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
-    let run = elara_run::run(&scenario, &options).expect("it runs");
+    let run = support::book::run(&scenario, &options).expect("it runs");
 
     let explanation = Explanation::of_first(&scenario, &run).expect("writes are lost");
     let found = run
@@ -253,7 +253,7 @@ fn the_explanation_of_a_long_run_has_only_the_relevant_steps() {
     let scenario = support::load("scenarios/west-coast-partition.json");
     let without = vec!["majority-quorum".to_owned()];
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
-    let system = shipped(&scenario.system).expect("it comes with elara");
+    let system = shipped(&scenario.system);
     let run = run_on(system, &scenario, &options).expect("it runs");
 
     let explanation = Explanation::of(&scenario, &run, &run.violations[0]);
@@ -290,7 +290,7 @@ fn a_stale_bounded_read_is_explained_by_the_staleness_bound() {
     let scenario = Scenario::parse("slow-clock", text.as_bytes(), &[]).expect("it is right");
 
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let run = elara_run::run(&scenario, &options).expect("it runs");
+    let run = support::book::run(&scenario, &options).expect("it runs");
     let explanation = Explanation::of_first(&scenario, &run).expect("n3 answers for too long");
     let text = explanation.lines().join("\n");
 
@@ -397,7 +397,7 @@ fn messages_have_the_names_of_their_protocol_also_inside_a_wrapper() {
     ] {
         let scenario = support::load(&format!("scenarios/{file}.json"));
         let options = RunOptions { keep_events: true, ..RunOptions::default() };
-        let run = elara_run::run(&scenario, &options).expect("it runs");
+        let run = support::book::run(&scenario, &options).expect("it runs");
 
         let words = run.words();
         let text: String = run.recording.trace.iter().map(|event| words.line(event)).collect();

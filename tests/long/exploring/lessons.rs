@@ -16,7 +16,7 @@ fn lesson(name: &str) -> ScenarioFile {
 
 fn animation(file: &ScenarioFile, options: RunOptions) -> Animation {
     let options = RunOptions { keep_trace: true, annotations: file.annotations.clone(), ..options };
-    let run = elara_run::run(&file.scenario, &options).expect("it runs");
+    let run = support::book::run(&file.scenario, &options).expect("it runs");
     Animation::of(&run, &Scene::outline(&run, None))
 }
 
@@ -163,7 +163,7 @@ fn a_replay_with_another_seed_has_the_animation_of_its_run() {
 #[test]
 fn a_fault_that_is_moved_before_the_lesson_is_shown() {
     let moved = lesson("heartbeat").set("faults[0].at=710ms").expect("it is valid");
-    let run = elara_run::run(&moved.scenario, &RunOptions::of_file(&moved)).expect("it runs");
+    let run = support::book::run(&moved.scenario, &RunOptions::of_file(&moved)).expect("it runs");
     assert_eq!(run.overview.annotations.lesson.map(|lesson| lesson.from.as_millis()), Some(710));
 }
 

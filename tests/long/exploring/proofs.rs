@@ -24,7 +24,7 @@ fn failure(
     let seed = Some(seed);
     let without = vec![off.to_owned()];
     let options = RunOptions { seed, without, keep_events: true, ..RunOptions::default() };
-    let run = elara_run::run(&scenario, &options).expect("it runs");
+    let run = support::book::run(&scenario, &options).expect("it runs");
     let explanation = Explanation::of_first(&scenario, &run).expect("it fails");
     (scenario, run, explanation)
 }
@@ -60,7 +60,7 @@ fn a_loss_that_only_changes_the_timing_is_not_blamed() {
         ("paxos-kv", "write-ahead-log", 3, true),
     ] {
         let (scenario, run, mut explanation) = failure(system, off, seed, &settings);
-        let system = elara_run::systems::shipped(&scenario.system).expect("it is shipped");
+        let system = support::book::shipped(&scenario.system);
         add_diagnosis(system, &scenario, &run, &mut explanation, Effort::Brief, &|| false)
             .expect("it can be run");
 

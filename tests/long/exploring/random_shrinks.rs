@@ -2,10 +2,10 @@
 //! each result is checked by further runs.
 
 use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
-use elara_run::systems::shipped;
 use elara_scenario::Scenario;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
+use support::book::shipped;
 
 use crate::sample::{SYSTEMS, command, sample, swarm};
 
@@ -17,7 +17,7 @@ fn violated(scenario: &Scenario) -> Vec<String> {
 fn shrunk(scenario: &Scenario, checker: &str, runs_max: u64) -> Shrunk {
     let checker = Some(checker.to_owned());
     let options = ShrinkOptions { checker, runs_max, ..ShrinkOptions::default() };
-    let result = shrink(shipped(&scenario.system).unwrap(), scenario, &options);
+    let result = shrink(shipped(&scenario.system), scenario, &options);
     result.unwrap_or_else(|error| panic!("{error}: {}", scenario.to_json()))
 }
 

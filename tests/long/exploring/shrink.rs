@@ -20,7 +20,7 @@ use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::report::RunVerdict;
 use elara_run::run_on;
-use elara_run::systems::{System, shipped};
+use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
@@ -30,6 +30,7 @@ use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
     ConcreteFault, MachineFault, PowerFailure, ScheduledFault, Target,
 };
+use support::book::shipped;
 use support::clusters::opaque;
 use support::rule::Rule;
 
@@ -319,7 +320,7 @@ fn a_limit_that_has_to_be_reached_is_lowered() {
 #[test]
 fn operations_that_only_make_one_late_message_likely_are_left_out() {
     // A follower that lags when the leader is paused is enough, but it lags in few of many moments.
-    let system = shipped(&SystemChoice::named("raft-kv")).expect("it is shipped");
+    let system = shipped(&support::book::choice("raft-kv"));
     let mut scenario = support::paused_leader();
     scenario.without = vec!["election-restriction".into()];
     scenario.faults.truncate(1);
@@ -341,7 +342,7 @@ fn operations_that_only_make_one_late_message_likely_are_left_out() {
 
 #[test]
 fn every_remaining_fault_and_operation_is_needed() {
-    let system = shipped(&SystemChoice::named("raft-kv")).expect("it is shipped");
+    let system = shipped(&support::book::choice("raft-kv"));
     let mut scenario = support::paused_leader();
     scenario.without = vec!["generation-clock".into()];
     let shrunk = shrunk(system, &scenario);
@@ -436,7 +437,7 @@ fn a_run_that_does_not_fail_cannot_be_shrunk() {
 }
 
 fn assert_shrinks_to_a_few_faults_and_operations(file: &str, off: &str) {
-    let system = shipped(&SystemChoice::named("raft-kv")).expect("it is shipped");
+    let system = shipped(&support::book::choice("raft-kv"));
     let mut scenario = support::load(file);
     scenario.without.push(off.into());
     let shrunk = shrunk(system, &scenario);
@@ -478,7 +479,7 @@ fn an_explanation_shows_versions_if_only_they_contradict_each_other() {
     scenario.without = vec!["read-index".into()];
     scenario.checks = Checks::Only(vec![checker.into()]);
     scenario.seed = (1..=20).find(|seed| support::run(&scenario, *seed, &[]).fails()).unwrap();
-    let shrunk = shrunk(shipped(&scenario.system).expect("it is shipped"), &scenario);
+    let shrunk = shrunk(shipped(&scenario.system), &scenario);
 
     let text = shrunk.explanation().join("\n");
     assert_eq!(text.matches(", at version ").count(), 2, "{text}");

@@ -25,7 +25,7 @@ fn traced(scenario: &Scenario, seed: u64, without: &[String]) -> RunReport {
         keep_events: true,
         ..RunOptions::default()
     };
-    elara_run::run(scenario, &options).expect("it runs")
+    support::book::run(scenario, &options).expect("it runs")
 }
 
 /// The problems of the two explanations of a comparison, in which the run with the pattern has one
@@ -128,7 +128,7 @@ fn each_pattern_is_off_in_an_ablation_that_must_fail() {
     let pairs = files.flat_map(|file| support::load_file(&file).annotations.ablations);
     let paired: BTreeSet<String> = pairs.flat_map(|pair| pair.off).collect();
 
-    for system in elara_scenario::book::descriptions() {
+    for system in elara::book::descriptions() {
         for ablation in &system.ablations {
             assert!(paired.contains(ablation.name), "{}", ablation.name);
         }

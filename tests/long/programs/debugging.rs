@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use elara_run::programs::name_frames;
+use elara_process::source::name_frames;
 use support::elara_path;
 use support::needs;
 use support::user::failure_file;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use elara_base::history::Phase;
 use elara_base::trace::Stage;
+use elara_process::systems::programs;
 use elara_run::options::RunOptions;
-use elara_run::programs::programs;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::{Scenario, ScenarioError, ScenarioFile};
 use serde_json::{Value, json};

@@ -39,9 +39,9 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use elara_cli::maelstrom::Test;
+use elara_process::systems::programs;
 use elara_process::with_computation_limit;
 use elara_run::options::RunOptions;
-use elara_run::programs::programs;
 use elara_run::report::RunReport;
 use elara_run::run_on;
 use elara_scenario::{Scenario, ScenarioFile};

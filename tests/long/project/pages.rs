@@ -55,7 +55,7 @@ const CODE_MARK: &str = "// The pattern:";
 /// The index and each pattern's page and picture, by their paths in `docs/`. `scenarios` are the
 /// shipped ones, with their names.
 pub fn documentation(scenarios: &[(String, ScenarioFile)]) -> BTreeMap<String, String> {
-    let systems = systems::all();
+    let systems = elara::book::systems();
     let mut files = BTreeMap::new();
     let mut book = INTRODUCTION.to_owned();
     let mut others = OTHER_PUBLICATIONS.to_owned();

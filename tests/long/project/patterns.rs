@@ -21,11 +21,11 @@ use elara_report::diagram::render;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
 use elara_run::report::RunVerdict;
-use elara_run::run;
-use elara_run::systems::shipped;
 use elara_scenario::expectations::{Expectation, RecordedFailure};
 use elara_scenario::{Annotations, Scenario, ScenarioFile};
 use expect_test::expect_file;
+use support::book::run;
+use support::book::shipped;
 
 use super::pages::documentation;
 
@@ -195,7 +195,7 @@ fn is_clear(record: &ScenarioFile, pattern: &str, paired: &[(String, ScenarioFil
 /// The record as it would be written now; `None` if its run does not fail any more.
 fn explained_again(record: &ScenarioFile) -> Option<ScenarioFile> {
     let failure = record.annotations.failure.as_ref().expect("it records a failure");
-    let system = shipped(&record.scenario.system).expect("it comes with elara");
+    let system = shipped(&record.scenario.system);
     let explained = explain(system, record, &failure.id.checker).ok()?;
 
     let found = explained
@@ -230,7 +230,7 @@ fn clearest<'a>(
             command: format!("elara run {name} --without {pattern}"),
             ..SweepOptions::default()
         };
-        let system = shipped(&scenario.system).expect("it comes with elara");
+        let system = shipped(&scenario.system);
         let failures = sweep(system, scenario, &options).expect("it runs").failures;
         failures.into_iter().map(move |failure| (file, failure))
     });
@@ -242,7 +242,7 @@ fn clearest<'a>(
 /// names. Keeps a short result, if possible one that harms a client.
 fn shrink_to_record(pattern: &str, (file, found): &(&ScenarioFile, Failure)) -> ScenarioFile {
     let scenario = &file.scenario;
-    let system = shipped(&scenario.system).expect("it comes with elara");
+    let system = shipped(&scenario.system);
     let failing = Scenario {
         seed: found.seed,
         without: scenario.patterns_off_with(&[pattern.to_owned()]),

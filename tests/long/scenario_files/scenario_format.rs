@@ -499,7 +499,7 @@ fn system() -> impl Strategy<Value = SystemChoice> {
                 ("first-leader".to_owned(), OptionValue::Node(NodeId(1))),
             ]
         });
-    options.prop_map(|options| SystemChoice { options, ..SystemChoice::named("raft-kv") })
+    options.prop_map(|options| SystemChoice { options, ..support::book::choice("raft-kv") })
 }
 
 /// A scenario with random checks and expectations, and with default devices and workload.
@@ -553,7 +553,7 @@ fn with_expectations() -> BoxedStrategy<ScenarioFile> {
                     name: text.clone(),
                     about: text,
                     seed,
-                    system: SystemChoice::named("raft-kv"),
+                    system: support::book::choice("raft-kv"),
                     cluster: Topology {
                         kinds: Vec::new(),
                         regions: vec![region("east", [0, 1]), region("west", [2, 3])],

@@ -23,7 +23,7 @@ const FILES: [&str; 3] = [
 
 fn traced(scenario: &Scenario, seed: u64) -> RunReport {
     let options = RunOptions { seed: Some(seed), keep_trace: true, ..RunOptions::default() };
-    elara_run::run(scenario, &options).unwrap_or_else(|error| panic!("{error}"))
+    support::book::run(scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// A shipped scenario whose clients make a limited number of calls of every function. Checkers do
@@ -196,7 +196,7 @@ fn a_run_ends_at_the_first_violation_of_its_stop_at_checker() {
         stop_at: Some("election-safety".into()),
         ..RunOptions::default()
     };
-    let stopped = elara_run::run(&scenario, &options).expect("it can be run");
+    let stopped = support::book::run(&scenario, &options).expect("it can be run");
 
     assert_eq!(found(&stopped), found(&whole));
     assert_eq!(stopped.verdict, RunVerdict::Violation);
@@ -206,12 +206,12 @@ fn a_run_ends_at_the_first_violation_of_its_stop_at_checker() {
     assert_eq!(stopped.unknown_because.last().map(String::as_str), Some(why));
 
     let correct = RunOptions { without: Vec::new(), ..options.clone() };
-    let correct = elara_run::run(&scenario, &correct).expect("it can be run");
+    let correct = support::book::run(&scenario, &correct).expect("it can be run");
     let plain = support::run(&scenario, 1, &[]);
     assert_eq!((correct.verdict, correct.digest), (RunVerdict::Ok, plain.digest));
 
     let inactive = RunOptions { stop_at: Some("stability".into()), ..options };
-    let error = elara_run::run(&scenario, &inactive).expect_err("it does not watch");
+    let error = support::book::run(&scenario, &inactive).expect_err("it does not watch");
     let expected = "the run cannot stop at a violation of stability: this checker does not run";
     assert_eq!(error.message, expected);
 }

@@ -106,7 +106,8 @@ fn a_swarm_that_cannot_draw_its_kinds_is_refused() {
         (&["stop", "wipe"], "cannot inject `wipe`, which would break the assumption"),
     ] {
         scenario.nemesis = Nemesis::Swarm(kinds.iter().map(|&kind| kind.into()).collect());
-        let error = elara_run::run(&scenario, &RunOptions::default()).expect_err("it is refused");
+        let error =
+            support::book::run(&scenario, &RunOptions::default()).expect_err("it is refused");
         assert!(error.to_string().contains(reason), "{error}");
     }
 }

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use elara::book::descriptions;
 use elara_base::system::{Description, OptionValue};
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::warnings::warnings;
-use elara_scenario::book::descriptions;
 use elara_scenario::{Scenario, ScenarioFile};
 
 const CRASH: &str = r#"faults=[{"at":"1s","crash":"n1","restart":"0.5s"}]"#;

@@ -95,7 +95,7 @@ fn no_correct_system_has_a_violation_and_few_runs_are_unknown_without_a_warning(
 
     for (scenario, command, seed) in valid.take(size) {
         let options = RunOptions { seed: Some(seed), keep_history: true, ..RunOptions::default() };
-        let run = elara_run::run(&scenario, &options);
+        let run = support::book::run(&scenario, &options);
         let is_warned = run.is_err() || !warnings(&ScenarioFile::from(&scenario)).is_empty();
         warned += usize::from(is_warned);
         let Ok(run) = run else { continue };

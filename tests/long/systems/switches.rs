@@ -2,11 +2,11 @@
 //! for the switches that a shipped scenario of the same system uses. This file shows it for all
 //! others, mostly with the pattern's lesson on that system.
 
+use elara::book::descriptions;
 use elara_base::system::Ablation;
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_scenario::Scenario;
-use elara_scenario::book::descriptions;
 use support::judge;
 
 /// A violation must show within this many seeds.
@@ -66,7 +66,7 @@ fn problem(system: &str, ablation: &Ablation) -> Option<String> {
         let without = vec![ablation.name.to_owned()];
         let options =
             RunOptions { seed: Some(seed), without, keep_events: true, ..RunOptions::default() };
-        elara_run::run(&scenario, &options).expect("it runs")
+        support::book::run(&scenario, &options).expect("it runs")
     });
     let failing = runs.find(|run| {
         run.conclusive_violations().any(|found| ablation.violates.contains(&found.checker.as_str()))

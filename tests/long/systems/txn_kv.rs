@@ -2,8 +2,8 @@
 
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_run::run;
 use elara_scenario::Scenario;
+use support::book::run;
 
 /// Lists grow in transactions, and no client tells a server what another one has seen.
 fn lists(set: &[&str]) -> Scenario {

@@ -1,5 +1,5 @@
 //! The checkers of the specialised claims, such as those of two-phase commit, membership and
-//! version vectors. Only the book's systems make such claims, so this crate comes with them.
+//! version vectors.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 

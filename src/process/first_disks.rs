@@ -13,14 +13,15 @@ use elara_base::system::HostProfile;
 use elara_base::system::deployment::Deployment;
 use elara_base::words::format_duration;
 use elara_checkers::Checkers;
-use elara_process::has_host_error;
-use elara_process::inputs::RunInputs;
-use elara_process::servers::init;
 use elara_simulation::Simulation;
 use elara_simulation::options::SimulationOptions;
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::disk::DiskImage;
 use elara_simulation::world::options::ClockOptions;
+
+use crate::has_host_error;
+use crate::inputs::RunInputs;
+use crate::servers::init;
 
 /// The virtual time in which `init` must end. It begins this long before time 0, so no file is from
 /// the future.
