@@ -2,9 +2,6 @@
 
 use std::ffi::OsStr;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
-use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
@@ -29,21 +26,6 @@ pub struct BrowserArguments {
     #[arg(help_heading = OUTPUT)]
     pub open: Option<Open>,
 }
-
-/// The program that opens a file as a double click would, with its first arguments.
-const OPENER: (&str, &[&str]) = if cfg!(target_os = "macos") {
-    ("open", &[])
-} else if cfg!(windows) {
-    // The first argument of `start` in quotes is a title.
-    ("cmd", &["/C", "start", ""])
-} else {
-    ("xdg-open", &[])
-};
-
-/// The opener is polled for an early failure, but not awaited: some openers run as long as the
-/// browser.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const POLLS_MAX: u32 = 40;
 
 /// Opens a page that was written. If that fails, a notice names the file.
 pub fn open(page: &Path, when: Open, terminal: &Terminal) {
@@ -78,37 +60,15 @@ fn reason_to_skip() -> Option<&'static str> {
 }
 
 fn show(page: &OsStr, terminal: &Terminal) {
-    if let Err(reason) = spawn_opener(page) {
+    // It is detached, because some openers last as long as the browser, which Ctrl-C must not end.
+    #[cfg(not(target_family = "wasm"))]
+    let opened = open::that_detached(page);
+    #[cfg(target_family = "wasm")]
+    let opened = Err::<(), _>("there is none");
+
+    if let Err(reason) = opened {
         let page = page.display();
         terminal
             .notice(&format!("cannot open a browser ({reason}); open this page yourself: {page}"));
     }
-}
-
-fn spawn_opener(page: &OsStr) -> Result<(), String> {
-    let (opener, arguments) = OPENER;
-    let mut command = Command::new(opener);
-    command.args(arguments).arg(page);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    // Ctrl-C in this terminal must not end the browser.
-    #[cfg(unix)]
-    std::os::unix::process::CommandExt::process_group(&mut command, 0);
-
-    let mut child = command.spawn().map_err(|error| format!("{opener}: {error}"))?;
-    match early_failure(&mut child) {
-        Some(status) => Err(format!("{opener}: {status}")),
-        None => Ok(()),
-    }
-}
-
-/// Waits briefly for the opener, and returns its error if it fails in that time.
-fn early_failure(child: &mut Child) -> Option<String> {
-    for _ in 0..POLLS_MAX {
-        match child.try_wait() {
-            Ok(Some(status)) => return (!status.success()).then(|| status.to_string()),
-            Ok(None) => sleep(POLL_INTERVAL),
-            Err(error) => return Some(error.to_string()),
-        }
-    }
-    None
 }

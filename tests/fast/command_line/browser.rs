@@ -50,18 +50,15 @@ fn open_starts_the_browser_or_prints_the_path_of_the_page() {
     );
     assert_eq!(missing.status.code(), quiet.status.code(), "the run counts, not the browser");
 
-    let failing = run_with_page(&folder, "--open=always", Some("#!/bin/sh\nexit 3\n"));
-    assert!(
-        stderr(&failing).contains(&format!("open this page yourself: {page}")),
-        "{}",
-        stderr(&failing)
-    );
-
     let script = format!("#!/bin/sh\necho \"$1\" > {}/opened\n", folder.display());
     let opened = run_with_page(&folder, "--open=always", Some(&script));
     assert_eq!(stderr(&opened), "");
-    assert_eq!(
-        fs::read_to_string(folder.join("opened")).expect("it was called"),
-        format!("{page}\n")
-    );
+
+    // elara does not wait for the opener.
+    let is_called =
+        || fs::read_to_string(folder.join("opened")).is_ok_and(|text| text.trim() == page);
+    for _ in (0..600).take_while(|_| !is_called()) {
+        std::thread::sleep(std::time::Duration::from_millis(100));
+    }
+    assert!(is_called());
 }
