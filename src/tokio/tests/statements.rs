@@ -657,11 +657,10 @@ fn no_effect_is_seen_without_its_statement() {
 
 #[test]
 fn each_method_of_the_builders_has_a_row() {
-    let definition = include_str!("../../definition.rs");
     let sources = [
         include_str!("../../cluster.rs"),
         include_str!("../../nodes.rs"),
-        definition.split_once("macro_rules! cluster_methods").unwrap().1,
+        include_str!("../../cluster_methods.rs"),
         include_str!("../cluster.rs"),
         include_str!("../traced.rs"),
     ];
