@@ -354,7 +354,7 @@ test("the events follow the time of the animation", async (context) => {
 
 test("the modules can be shown again with new data, and hooks add buttons to events", async () => {
   const page = await (await browser()).newPage();
-  const modules = join(root, "src/report/page");
+  const modules = join(root, "src/tools/report/page");
   await page.route("http://elara.test/**", (route) => {
     const name = new URL(route.request().url()).pathname.slice(1);
     if (name === "")

@@ -55,10 +55,15 @@ fn collect(folder: &Path, files: &mut Vec<(PathBuf, String)>) {
     }
 }
 
-/// Whether a file is this module or folder below `src`, or belongs to it.
+/// The folders of `src` that have several crates.
+pub const FOLDERS: [&str; 4] = ["core", "book", "programs", "tools"];
+
+/// Whether a file is this crate's module, such as `base/node`, or belongs to it.
 pub fn is_in(path: &Path, module: &str) -> bool {
-    let module = root().join("src").join(module);
-    path.starts_with(&module) || path.with_extension("") == module
+    FOLDERS.iter().chain([&""]).any(|folder| {
+        let module = root().join("src").join(folder).join(module);
+        path.starts_with(&module) || path.with_extension("") == module
+    })
 }
 
 /// The code of a file without its inline tests, which come last and may break the rules. A test

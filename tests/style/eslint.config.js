@@ -6,7 +6,7 @@ import globals from "globals";
 export default [
   // A script need not have an ending.
   { ...js.configs.recommended, files: [() => true] },
-  { ignores: ["src/report/**"], languageOptions: { globals: globals.node } },
+  { ignores: ["src/tools/report/**"], languageOptions: { globals: globals.node } },
   // A test of a page also has functions that run in the browser.
-  { files: ["src/report/**", "tests/browser/**"], languageOptions: { globals: globals.browser } },
+  { files: ["src/tools/report/**", "tests/browser/**"], languageOptions: { globals: globals.browser } },
 ];

@@ -31,7 +31,7 @@ fn files_begin_with_a_comment_and_have_short_lines() {
 /// The page's modules and its style are read by people too.
 #[test]
 fn the_files_of_the_page_begin_with_a_comment_and_have_short_lines() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/report/page");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/tools/report/page");
     let mut problems = Vec::new();
     for entry in fs::read_dir(folder).expect("the page's folder") {
         let path = entry.expect("an entry").path();
@@ -74,9 +74,9 @@ fn no_unfinished_code_remains() {
 #[test]
 fn every_pattern_states_its_problem_rule_invariant_duty_and_source() {
     let mut problems = Vec::new();
-    let files = sources("src/patterns");
+    let files = sources("src/book/patterns");
     // A pattern may have details beside it, in a folder of its name.
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/patterns");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/book/patterns");
     let is_pattern = |path: &Path| path.parent() == Some(&*folder) && !path.ends_with("lib.rs");
 
     for (path, text) in files.into_iter().filter(|(path, _)| is_pattern(path)) {
@@ -214,7 +214,7 @@ fn only_one_module_has_the_wording_of_events_and_nothing_parses_it() {
     }
 
     // The same for the scripts of the page.
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/report/page");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/tools/report/page");
     for entry in fs::read_dir(folder).expect("the page's folder") {
         let path = entry.expect("an entry").path();
         let text = fs::read_to_string(&path).expect("a text");

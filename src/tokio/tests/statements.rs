@@ -658,9 +658,9 @@ fn no_effect_is_seen_without_its_statement() {
 #[test]
 fn each_method_of_the_builders_has_a_row() {
     let sources = [
-        include_str!("../../cluster.rs"),
-        include_str!("../../nodes.rs"),
-        include_str!("../../cluster_methods.rs"),
+        include_str!("../../builder/cluster.rs"),
+        include_str!("../../builder/nodes.rs"),
+        include_str!("../../builder/cluster_methods.rs"),
         include_str!("../cluster.rs"),
         include_str!("../traced.rs"),
     ];

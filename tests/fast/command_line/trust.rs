@@ -85,7 +85,7 @@ fn the_name_of_a_file_is_not_an_option() {
 /// A command that took a system from elsewhere could run a scenario without `Program::admit`.
 #[test]
 fn only_lists_and_shipped_scenarios_get_a_system_without_the_trust_check() {
-    let mut paths = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("src/cli")];
+    let mut paths = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("src/tools/cli")];
     let mut found = Vec::new();
 
     while let Some(path) = paths.pop() {

@@ -248,7 +248,7 @@ A Raft node that wins an election reports this with `ctx.claim(Claim::Role { .. 
 the claims call a term a *generation*.
 
 Unlike your own invariants, the built-in checkers cannot read a node's fields. They read claims, and
-the history of client operations. [`src/base/claim.rs`](../../src/base/claim.rs) documents each
+the history of client operations. [`src/core/base/claim.rs`](../../src/core/base/claim.rs) documents each
 claim, and [this example](../examples/replicated-log/src/main.rs) shows them in a replicated log.
 
 A cluster can name its checkers with `Cluster::promises`. In the table below, the column *runs* says
@@ -304,7 +304,7 @@ fn the_servers_to_use_are_those_of_the_examples() {
     let lines: Vec<_> =
         servers.iter().map(|(name, server)| format!("  {name:?}: {server}")).collect();
     assert_up_to_date(
-        "src/scenario/servers/shipped.json",
+        "src/core/scenario/servers/shipped.json",
         &format!("{{\n{}\n}}\n", lines.join(",\n")),
     );
 }
@@ -410,7 +410,7 @@ fn the_table_of_system_calls_is_up_to_date() {
     let introduction = "# System calls
 
 This page lists how [elara's kernel](kernel.md) treats each Linux system call. It is generated from
-[the kernel's table](../../src/linux/table/rows.rs).
+[the kernel's table](../../src/programs/linux/table/rows.rs).
 
 - A *native* call is passed to the real kernel. No other call is.
 - A *refused* call fails. If the program then exits, the report names the call.

@@ -188,7 +188,8 @@ fn crates_include_no_file_from_outside() {
 fn patterns_know_only_the_primitives() {
     let mut problems = Vec::new();
     // The crate's root is the table of the patterns.
-    for (path, text) in sources("src/patterns").iter().filter(|(path, _)| !path.ends_with("lib.rs"))
+    for (path, text) in
+        sources("src/book/patterns").iter().filter(|(path, _)| !path.ends_with("lib.rs"))
     {
         for (number, line) in code_lines(text) {
             if line.split("elara_base").skip(1).any(|rest| !rest.starts_with("::primitives")) {

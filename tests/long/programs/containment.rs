@@ -112,8 +112,8 @@ fn under_the_default_profile_of_docker_verdicts_are_right_and_random_addresses_a
     let ids = "-w unique-ids --node-count 2 --time-limit 5 --rate 20 --nemesis power-failure \
         --nemesis-interval 1 --seed 1";
     for (node, options, code) in [
-        ("python3 src/cli/node/ids.py", ids, 0),
-        ("python3 src/cli/node/ids.py no-sync", ids, 1),
+        ("python3 src/tools/cli/node/ids.py", ids, 0),
+        ("python3 src/tools/cli/node/ids.py no-sync", ids, 1),
         ("python3 tests/programs/numbers.py", ids, 0),
         (
             "python3 tests/programs/everyday.py share_a_lock",

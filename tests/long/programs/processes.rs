@@ -20,7 +20,7 @@ const PARTITIONS: &str = r#"nemesis=[{ "partition": "random-sides", "every": "2s
 
 #[test]
 fn an_id_is_issued_twice_only_if_the_sync_is_missing() {
-    let command = "python3 src/cli/node/ids.py";
+    let command = "python3 src/tools/cli/node/ids.py";
     let report = run(command, "unique-ids", &[POWER_FAILS]);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
     let again = run(command, "unique-ids", &[POWER_FAILS]);
@@ -42,7 +42,7 @@ fn messages_that_are_sent_once_are_lost_in_a_partition() {
 
 #[test]
 fn a_program_with_many_threads_is_repeatable_too() {
-    let command = "node src/cli/node/store.js";
+    let command = "node src/tools/cli/node/store.js";
     let report = run(command, "lin-kv", &[PARTITIONS]);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
     let again = run(command, "lin-kv", &[PARTITIONS]);

@@ -87,8 +87,11 @@ fn code(pattern: &Pattern) -> String {
     let mut functions = Vec::new();
     // The write-ahead log shares its code with the journal for users' nodes.
     let is_shared = pattern.source.contains("pub use elara_kit::log_format::*;");
-    let source =
-        if is_shared { include_str!("../../../src/kit/log_format.rs") } else { pattern.source };
+    let source = if is_shared {
+        include_str!("../../../src/core/kit/log_format.rs")
+    } else {
+        pattern.source
+    };
     let mut lines = source.lines();
     while let Some(indent) = lines.find_map(|line| line.strip_suffix(CODE_MARK)) {
         let unindented = lines.by_ref().map(|line| line.strip_prefix(indent).unwrap_or(line));

@@ -55,7 +55,7 @@ impl Own {
         let code = fs::read_to_string(folder.join("src/lib.rs")).expect("it was written");
         assert_eq!(
             code,
-            include_str!("../../../src/cli/node/lib.rs"),
+            include_str!("../../../src/tools/cli/node/lib.rs"),
             "the program of this package is the same code"
         );
         Self { _place: place, folder }
