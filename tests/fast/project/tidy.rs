@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use elara_patterns::PATTERNS;
 use support::sources::{
-    assert_no_problems, code, code_lines, is_in, names_after, product, sources,
+    FOLDERS, assert_no_problems, code, code_lines, is_in, names_after, product, sources,
 };
 
 /// The parts of elara-base and elara-simulation that a module or a crate may import. Cargo keeps
@@ -120,34 +120,51 @@ fn imports_point_down_the_table_only() {
     assert_no_problems(&problems);
 }
 
+/// The crates in a folder of `src`, each with its manifest.
+fn crates_in(folder: &str) -> Vec<(String, String)> {
+    let entries = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(folder));
+    let crate_of = |path: PathBuf| {
+        let name = path.file_name().expect("a name").display().to_string();
+        let manifest = fs::read_to_string(path.join("Cargo.toml")).unwrap_or_default();
+        let is_crate = manifest.contains(&format!("name = \"elara-{name}\""));
+        assert!(is_crate, "make src/{folder}/{name} the crate elara-{name}, or a module of one");
+        (name, manifest)
+    };
+    entries.expect("a folder").map(|entry| crate_of(entry.expect("an entry").path())).collect()
+}
+
 #[test]
-fn every_folder_of_src_is_a_crate_in_the_diagram_of_the_architecture() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut folders = BTreeSet::new();
-    for entry in fs::read_dir(root.join("src")).expect("the sources") {
-        let path = entry.expect("an entry").path();
-        if path.is_dir() {
-            let name = path.file_name().expect("a name").display().to_string();
-            let manifest = fs::read_to_string(path.join("Cargo.toml")).unwrap_or_default();
-            let is_crate = manifest.contains(&format!("name = \"elara-{name}\""));
-            assert!(is_crate, "make src/{name} the crate elara-{name}, or a module of one");
-            folders.insert(name);
-        }
+fn the_core_depends_on_no_other_folder() {
+    let core = crates_in("core");
+    let is_in_core = |name: &str| core.iter().any(|(known, _)| name == format!("elara-{known}"));
+
+    let mut leaving = Vec::new();
+    for (name, manifest) in &core {
+        let tables = manifest.split("\n[").filter(|table| !table.contains("dev-dependencies]"));
+        let keys = tables.flat_map(str::lines).filter_map(|line| line.split(['.', ' ']).next());
+        let others = keys.filter(|key| key.starts_with("elara") && !is_in_core(key));
+        leaving.extend(others.map(|other| format!("{name} -> {other}")));
     }
+    // The public `Scenario::parse` reads scenarios of the book's systems.
+    assert_eq!(leaving, ["scenario -> elara-systems"]);
 
-    let page = fs::read_to_string(root.join("docs/explanation/architecture.md")).expect("a text");
-    let diagram = page.split("## Crates").nth(1).and_then(|rest| rest.split("```").nth(1));
-    let words = diagram.expect("a diagram").split_whitespace();
-    let drawn: BTreeSet<String> = words
-        .filter_map(|word| word.strip_suffix('/'))
-        .filter(|name| !name.is_empty())
-        .map(str::to_owned)
-        .collect();
+    let uses = |(path, text): &(PathBuf, String)| {
+        let is_core = is_in(path, "core");
+        code_lines(text).filter(|(_, line)| is_core && line.contains("elara_systems")).count()
+    };
+    assert_eq!(product().iter().map(uses).sum::<usize>(), 1, "pass the systems as an argument");
+}
 
-    assert_eq!(
-        drawn, folders,
-        "docs/explanation/architecture.md draws each folder of src as `name/`"
-    );
+#[test]
+fn the_architecture_names_each_crate_under_its_folder() {
+    let page = fs::read_to_string("docs/explanation/architecture.md").expect("a text");
+    for folder in FOLDERS {
+        let row = page.lines().find(|line| line.starts_with(&format!("| `{folder}/` |")));
+        let names = row.expect("each folder has a row").split('`').skip(3).step_by(2);
+        let crates = crates_in(folder);
+        let crates: BTreeSet<&str> = crates.iter().map(|(name, _)| name.as_str()).collect();
+        assert_eq!(names.collect::<BTreeSet<_>>(), crates);
+    }
 }
 
 /// Crates without doctests turn them off, which saves `cargo test` a run of rustdoc for each.
