@@ -23,7 +23,7 @@ pub trait Programs {
     /// nondeterminism that their programs have used.
     fn watch_calls(&self, runs: &mut dyn FnMut()) -> Vec<String>;
 
-    /// The place in its source code from which a node makes the disk call with this number in `run`.
+    /// The place in the source code of the disk call with this number, which `run` makes.
     fn place_of_disk_call(&self, node: NodeId, call: u64, run: &dyn Fn()) -> Option<String>;
 
     /// Looks up the functions of these frames.

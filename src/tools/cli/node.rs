@@ -1,7 +1,7 @@
 //! `elara new --node`: writes a crate with a node of your own to start from. The node has a bug
 //! that elara finds.
 //!
-//! The files in `src/tools/cli/node/` are a program that the tests build and run, so the new crate works.
+//! The files in `node/` are a program that the tests build and run, so the new crate works.
 
 pub mod program;
 mod sources;

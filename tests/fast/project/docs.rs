@@ -248,7 +248,7 @@ A Raft node that wins an election reports this with `ctx.claim(Claim::Role { .. 
 the claims call a term a *generation*.
 
 Unlike your own invariants, the built-in checkers cannot read a node's fields. They read claims, and
-the history of client operations. [`src/core/base/claim.rs`](../../src/core/base/claim.rs) documents each
+the history of client operations. [`claim.rs`](../../src/core/base/claim.rs) documents each
 claim, and [this example](../examples/replicated-log/src/main.rs) shows them in a replicated log.
 
 A cluster can name its checkers with `Cluster::promises`. In the table below, the column *runs* says
