@@ -103,9 +103,5 @@ fn only_lists_and_shipped_scenarios_get_a_system_without_the_trust_check() {
     }
 
     found.sort();
-    assert_eq!(
-        found,
-        ["maelstrom.rs", "patterns.rs", "registry.rs"],
-        "use `Program::load_scenario`"
-    );
+    assert_eq!(found, ["patterns.rs", "registry.rs"], "use `Program::load_scenario`");
 }

@@ -98,7 +98,7 @@ pub fn swarm_kinds(fault: Fault, host: HostProfile) -> Vec<SwarmKind> {
 }
 
 impl Description {
-    /// Whether a user's cluster states that it survives this fault.
+    /// Whether it survives all kinds of this fault.
     #[must_use]
     pub fn survives_fault(&self, fault: Fault) -> bool {
         if fault == Fault::LastingCut {
@@ -120,13 +120,14 @@ impl Description {
         }
     }
 
-    /// Checks that the statements of a user's cluster about its faults fit together. `sizes` has
+    /// Checks that the statements of a system about its faults fit together. `sizes` has
     /// the number of nodes of each kind in a scenario, which may be more than the builder's.
     ///
     /// # Errors
     /// The contradiction, and its fix.
     pub fn check_faults(&self, sizes: &[usize]) -> Result<(), (String, String)> {
-        if self.survives_lasting_cuts && !self.survives_fault(Fault::Partition) {
+        let has_partitions = SwarmKind::PARTITIONS.iter().any(|kind| self.survives.contains(kind));
+        if self.survives_lasting_cuts && !has_partitions {
             let problem = "it survives lasting cuts, but assumes that there are no partitions";
             let fix = "leave `Fault::Partition` out of `assumes_no`, or `Fault::LastingCut` out of \
                 `survives`";
