@@ -8,7 +8,7 @@ use elara_base::book::{Pattern, PatternOrigin};
 use elara_cli::glossary::GLOSSARY;
 use elara_cli::patterns::{page, title};
 use elara_patterns::PATTERNS;
-use elara_run::systems::{self, System};
+use elara_run::systems::System;
 use elara_scenario::ScenarioFile;
 use elara_scenario::systems::default_value;
 

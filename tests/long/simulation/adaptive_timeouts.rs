@@ -259,3 +259,38 @@ fn a_test_whose_stepped_runs_can_take_no_step_does_not_pass() {
     let message = support::failure_of(|| cluster.expect_ok(1..=64));
     assert!(message.contains("could take no step"), "{message}");
 }
+
+/// Sleeps for ten years, as a library does that has nothing to wait for.
+#[derive(Debug)]
+struct Idle;
+
+impl Node for Idle {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        std::hint::black_box(Instant::now());
+        ctx.set_timer((), Duration::from_secs(10 * 365 * 24 * 3_600));
+    }
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        self.on_start(ctx);
+    }
+}
+
+#[test]
+fn steps_and_their_recovery_end_before_a_clock_overflows() {
+    let cluster = Cluster::of(1, |_| Idle).eventually("never", |_| false);
+    let run = |times: usize, skips: bool| {
+        let steps = vec![r#"{ "timer": "()", "on": "n1" }"#; times].join(",");
+        let json = format!(
+            r#"{{ "elara": 1, "name": "idle", "duration": "1s", "steps": [{steps}],
+                "skip-impossible-steps": {skips} }}"#
+        );
+        run_on(&cluster, &elara::scenario::parse(&cluster, &json).unwrap(), &RunOptions::default())
+    };
+
+    let error = run(100, false).unwrap_err().message;
+    assert!(error.contains("is due after a century"), "{error}");
+    assert_eq!(run(100, true).unwrap().violations[0].checker, "never");
+}

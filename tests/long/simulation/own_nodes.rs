@@ -7,10 +7,10 @@ use std::panic::catch_unwind;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use elara::testing::{expect_ok, expect_ok_on, replay_on};
 use elara_base::history::{Value, functions};
 use elara_base::node::context::Context;
 use elara_base::node::{Node, Reply, Request};
-use elara_explore::testing::{expect_ok, expect_ok_on, replay_on};
 use elara_run::options::RunOptions;
 use elara_run::report::RunVerdict;
 use elara_run::run_on;

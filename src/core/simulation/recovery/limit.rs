@@ -17,6 +17,9 @@ use crate::Simulation;
 /// have taken: three round trips in TCP and QUIC, besides the time that `recovery` has gained.
 const HIDDEN_TIMEOUT_FACTOR: u32 = 3;
 
+/// Only this much of the steps' time counts, so that all waits together fit into the clocks.
+const HIDDEN_TIME_MAX: Duration = Duration::from_secs(2 * 365 * 24 * 3_600);
+
 /// A timer that is longer than this many times the faults does not raise the limit.
 const TIMER_FACTOR_MAX: u32 = 32;
 
@@ -28,7 +31,7 @@ impl Simulation {
     pub(super) fn first_limit(&self) -> Duration {
         let is_stepped = self.observer.outcome.played.steps.is_some();
         let factor = if is_stepped && self.has_own_timers() { HIDDEN_TIMEOUT_FACTOR } else { 0 };
-        self.options.recovery + self.now.since(Instant::ZERO) * factor
+        self.options.recovery + self.now.since(Instant::ZERO).min(HIDDEN_TIME_MAX) * factor
     }
 
     /// Raises the limit if a node has a long timer.

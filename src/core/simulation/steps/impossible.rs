@@ -30,6 +30,9 @@ impl Stepper<'_> {
                 self.missing_message(MessageClass { from, to, kind })
             }
             Step::Lose(Some(class)) => self.missing_message(class),
+            Step::Timer { node, ref name, .. } if self.find_timer(node, name).is_some() => {
+                format!("the timer `{name}` of {} is due after a century", self.name(node))
+            }
             Step::Timer { node, ref name, .. } => {
                 let timers: Vec<_> = self.timers_of(node).collect();
                 let names =

@@ -18,7 +18,7 @@ use elara_base::trace::Stage;
 use crate::client::Client;
 use crate::packets::PacketContent;
 use crate::steps::messages::HeldMessages;
-use crate::steps::plan::{PlayedStep, SYNC_WORK, Step};
+use crate::steps::plan::{HORIZON, PlayedStep, SYNC_WORK, Step};
 use crate::steps::work::PendingWork;
 use crate::world::fault::{ConcreteFault, PowerFailure, Target};
 use crate::{NO_CAUSE, QueuedEvent, Simulation};
@@ -289,6 +289,7 @@ impl<'a> Stepper<'a> {
 
     /// Moves the clock to this time, unless it is past.
     pub fn advance_to(&mut self, time: Instant) {
+        let time = time.min(HORIZON);
         while self.simulation.queue.next_time().is_some_and(|next| next < time) {
             if self.run_event().is_none() {
                 return;

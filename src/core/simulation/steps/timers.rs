@@ -12,7 +12,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 
 use crate::panics::run_node_code;
-use crate::steps::plan::{Firings, Step, first_word};
+use crate::steps::plan::{Firings, HORIZON, Step, first_word};
 use crate::steps::stepper::Stepper;
 use crate::{QueuedEvent, Simulation};
 
@@ -90,6 +90,9 @@ impl Stepper<'_> {
     /// timers. Returns false if the node has no such timer, or if the run must stop.
     fn fire_once(&mut self, node: NodeId, name: &str) -> bool {
         let Some((timer, name)) = self.find_timer(node, name) else { return false };
+        if timer.deadline > HORIZON {
+            return false;
+        }
         self.advance_to(timer.deadline);
         if !self.record(Step::Timer { node, name, times: Firings::ONCE }) {
             return false;
@@ -113,7 +116,7 @@ impl Stepper<'_> {
 
     /// Finds the node's timer with this name, or else its last one with the same first word: the
     /// same variant with other fields. Also returns the timer's full name.
-    fn find_timer(&mut self, node: NodeId, name: &str) -> Option<(HeldTimer, Arc<str>)> {
+    pub(super) fn find_timer(&mut self, node: NodeId, name: &str) -> Option<(HeldTimer, Arc<str>)> {
         let mut similar = None;
         for position in 0.. {
             let Some(timer) = self.timers_of(node).nth(position) else { break };
