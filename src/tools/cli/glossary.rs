@@ -89,6 +89,18 @@ pub const GLOSSARY: &[(&str, &str, &[&str])] = &[
         "A scenario file that repeats one failure. Shrinking makes it a small counterexample.",
         &[],
     ),
+    ("counterexample", "A failing run, shrunk to what its failure needs.", &["shrink", "shrunk"]),
+    ("random-walk", "A stepped run whose next step is drawn at random, mostly a delivery.", &[]),
+    (
+        "episode",
+        "In a stepped run: one chain of messages while all others wait, and then a partition.",
+        &["episodes"],
+    ),
+    ("claim", "A node's report about itself, such as that it leads, for checkers.", &["claims"]),
+    ("nemesis", "The part of a scenario that draws random faults.", &[]),
+    ("safeguard", "A part of your nodes that `--without` turns off, to plant a bug.", &[]),
+    ("store", "A value on a host of its own, which services call over the network.", &[]),
+    ("excused", "A violation that proves nothing, as after a broken assumption.", &["withdrawn"]),
     ("ablation", "A system with one pattern switched off, as by `--without`.", &[]),
     ("elections", "How often a leader was elected after the first, even the same node again.", &[]),
     (

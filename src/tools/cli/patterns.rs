@@ -6,6 +6,7 @@
 
 use elara_base::book::{Pattern, PatternOrigin};
 use elara_base::command_line;
+use elara_base::words::join_list;
 use elara_explore::shrink::explained::explain;
 use elara_report::diagram;
 use elara_report::markdown::plain;
@@ -167,13 +168,19 @@ fn ablation_paragraphs(
     systems: &[&dyn System],
     scenarios: &[(String, ScenarioFile)],
 ) -> (Vec<String>, Option<String>) {
-    let mut paragraphs = Vec::new();
+    // Systems with the same naive design share a paragraph.
+    let mut designs: Vec<(&str, Vec<String>)> = Vec::new();
     for system in descriptions(systems) {
         let ablation = system.ablations.iter().find(|ablation| ablation.name == pattern.name);
-        if let Some(ablation) = ablation {
-            paragraphs.push(format!("**Without it**, in `{}`: {}", system.name, ablation.about));
+        let Some(ablation) = ablation else { continue };
+        let name = format!("`{}`", system.name);
+        match designs.iter_mut().find(|(about, _)| *about == ablation.about) {
+            Some((_, names)) => names.push(name),
+            None => designs.push((ablation.about, vec![name])),
         }
     }
+    let paragraph = |(about, names)| format!("**Without it**, in {}: {about}", join_list(names));
+    let mut paragraphs: Vec<String> = designs.into_iter().map(paragraph).collect();
 
     let name = format!("{WITHOUT}/{}", pattern.name);
     let record = scenarios.iter().find(|(known, _)| *known == name).map(|(_, record)| record);

@@ -299,9 +299,10 @@ fn describe_value(value: &Value, indent: usize, width: usize) -> String {
         }
 
         let keys = form["properties"].as_object().into_iter().flatten();
-        for (name, inner) in keys.filter(|(name, _)| *name != "$comment") {
-            let key_help =
-                if form_help.is_empty() { description(inner) } else { form_help.clone() };
+        let keys: Vec<_> = keys.filter(|(name, _)| *name != "$comment").collect();
+        for &(name, inner) in &keys {
+            let is_whole_form = keys.len() == 1 && !form_help.is_empty();
+            let key_help = if is_whole_form { form_help.clone() } else { description(inner) };
             text += &format_row(&format!("{:indent$}{name}", ""), &key_help, width);
             text += &describe_value(inner, indent + 2, width);
         }
