@@ -9,6 +9,7 @@ mod crash_states;
 mod fixes;
 mod proofs;
 mod random_shrinks;
+mod same_claims;
 mod shrink;
 mod shrink_causes;
 mod shrinking_sweeps;
