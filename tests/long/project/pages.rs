@@ -8,7 +8,7 @@ use elara_base::book::{Pattern, PatternOrigin};
 use elara_cli::glossary::GLOSSARY;
 use elara_cli::patterns::{page, title};
 use elara_patterns::PATTERNS;
-use elara_run::systems::{self, System};
+use elara_run::systems::System;
 use elara_scenario::ScenarioFile;
 use elara_scenario::systems::default_value;
 
@@ -55,7 +55,7 @@ const CODE_MARK: &str = "// The pattern:";
 /// The index and each pattern's page and picture, by their paths in `docs/`. `scenarios` are the
 /// shipped ones, with their names.
 pub fn documentation(scenarios: &[(String, ScenarioFile)]) -> BTreeMap<String, String> {
-    let systems = systems::all();
+    let systems = elara::book::systems();
     let mut files = BTreeMap::new();
     let mut book = INTRODUCTION.to_owned();
     let mut others = OTHER_PUBLICATIONS.to_owned();
@@ -87,8 +87,11 @@ fn code(pattern: &Pattern) -> String {
     let mut functions = Vec::new();
     // The write-ahead log shares its code with the journal for users' nodes.
     let is_shared = pattern.source.contains("pub use elara_kit::log_format::*;");
-    let source =
-        if is_shared { include_str!("../../../src/kit/log_format.rs") } else { pattern.source };
+    let source = if is_shared {
+        include_str!("../../../src/core/kit/log_format.rs")
+    } else {
+        pattern.source
+    };
     let mut lines = source.lines();
     while let Some(indent) = lines.find_map(|line| line.strip_suffix(CODE_MARK)) {
         let unindented = lines.by_ref().map(|line| line.strip_prefix(indent).unwrap_or(line));

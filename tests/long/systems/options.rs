@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
+use elara::book::descriptions;
 use elara_base::system::{Description, OptionValue};
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::warnings::warnings;
-use elara_scenario::book::descriptions;
 use elara_scenario::{Scenario, ScenarioFile};
 
 const CRASH: &str = r#"faults=[{"at":"1s","crash":"n1","restart":"0.5s"}]"#;
 
 fn shipped() -> impl Iterator<Item = Arc<Description>> {
-    descriptions().into_iter().filter(|system| system.is_built_in())
+    descriptions().into_iter().filter(|system| system.ships_with_elara)
 }
 
 fn scenario(system: &Description, set: &[&str]) -> Scenario {
