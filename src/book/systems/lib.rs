@@ -1,7 +1,7 @@
 //! The shipped systems, built from patterns.
 //!
 //! A system sees only its [`Context`](elara_base::node::context::Context), not the simulated world
-//! behind it. The rest of elara sees only its [`Description`](elara_base::system::Description).
+//! behind it. The rest of elara sees only its [`Description`].
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
