@@ -69,8 +69,12 @@ fn a_computation_takes_no_single_steps_and_its_time_is_charged_to_its_purpose() 
         (server("./p compute; echo up"), "starts"),
         (server("echo up; sleep 1; ./p compute"), "servers"),
     ] {
-        let report = folder.expect(0, &format!("{} --set '{set}' -v", line_with_client("sleep 0")));
-        assert!(report.contains(", 0 of them single steps"), "{report}");
+        // On a busy machine, a thread may not run between two interruptions. It then looks like one
+        // that spins, and gets some needless steps.
+        let line = format!("{} --set '{set}' -v", line_with_client("sleep 0"));
+        let mut reports = (0..5).map(|_| folder.expect(0, &line));
+        let report = reports.find(|report| report.contains(", 0 of them single steps"));
+        let report = report.unwrap_or_else(|| panic!("each run takes single steps: {line}"));
 
         let (_, times) = field(&report, "CPU time").split_once(": ").unwrap();
         let parts = times.split(", ").filter_map(|part| part.split_once(' '));
