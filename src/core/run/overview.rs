@@ -282,7 +282,7 @@ fn branch_periods(context: &RunContext<'_>, outcome: &Outcome) -> Vec<Range<Inst
     actions().zip(actions().skip(1).chain([end])).map(|(at, to)| at..to).collect()
 }
 
-/// The claims from which the steps of a replicated log can be told.
+/// The classes of claims that together suffice to explain a failure of a replicated log.
 const LOG_CLAIMS: [Interest; 4] =
     [Interest::ELECTIONS, Interest::ENTRIES, Interest::COMMITS, Interest::APPLIED];
 

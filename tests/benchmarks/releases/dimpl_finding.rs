@@ -46,8 +46,8 @@ impl End {
     }
 }
 
-/// Whether the server connects if the client's last flight is lost once, and so many datagrams of
-/// the application arrive before it is sent again.
+/// Whether the server connects if the client's last flight is lost once, and this number of
+/// application datagrams arrives before its retransmission.
 fn server_connects_after(early_datagrams: usize) -> bool {
     let mut now = Instant::now();
     let (mut client, mut server) = (End::new(true, now), End::new(false, now));

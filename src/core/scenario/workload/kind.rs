@@ -129,7 +129,7 @@ impl Scenario {
     pub fn levels(&self) -> Vec<Level> {
         let Some(kind) = self.workload.kind else { return Vec::new() };
         let system = &self.system.description;
-        let default = || kind.default_level().filter(|_| !system.promises_replace_level);
+        let default = || if system.promises_replace_level { None } else { kind.default_level() };
 
         let mut levels = Vec::from_iter(self.workload.consistency.or_else(default));
         for level in (kind.levels)() {
