@@ -111,6 +111,26 @@ fn the_order_of_blocking_work_depends_only_on_the_seed() {
     assert_eq!(BTreeSet::from_iter(first).len(), 6);
 }
 
+#[test]
+fn fastrand_depends_only_on_the_seed_in_tasks_and_in_each_thread() {
+    let cluster = scripted(async |_| {
+        let draw = || {
+            claims::cover(&fastrand::u64(..).to_string());
+            std::thread::sleep(MILLISECOND);
+        };
+        let (one, other) = (spawn_blocking(draw), spawn_blocking(draw));
+        claims::cover(&fastrand::u64(..).to_string());
+        Ok(one.await.and(other.await)?)
+    });
+
+    let numbers = || {
+        let points = (1..=4).flat_map(|seed| run(&cluster, seed).coverage.into_keys());
+        points.filter_map(|point| point.parse().ok()).collect::<BTreeSet<u64>>()
+    };
+    let first = numbers();
+    assert_eq!((first.len(), first), (4 * 3, numbers()));
+}
+
 /// Runs that execute at the same time contend for the lock, and must not notice that.
 #[test]
 fn a_lock_that_runs_share_changes_no_digest() {

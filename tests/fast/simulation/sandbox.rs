@@ -86,15 +86,22 @@ fn so_do_the_random_bytes_of_the_system() {
 }
 
 #[test]
+fn so_do_the_numbers_of_fastrand() {
+    expect_seeded(tickers(|| |_| fastrand::u64(..)));
+}
+
+#[test]
 fn a_lazy_table_does_not_change_the_first_run() {
     type Number = fn(&mut Machine<'_>) -> u64;
     static TABLES: [LazyLock<HashMap<u8, u64>>; 2] =
         [const { LazyLock::new(|| [(1, 30)].into()) }; 2];
+    static SALT: LazyLock<u64> = LazyLock::new(|| fastrand::u64(..1));
 
     // These nodes have one type, and differ only in their factories.
     let clusters = [
         tickers::<Number>(|| |_| TABLES[0][&1] + first_of_set()),
         tickers::<Number>(|| |_| TABLES[1][&1] + first_of_set()),
+        tickers::<Number>(|| |_| *SALT + fastrand::u64(..)),
     ];
     for cluster in clusters {
         // The default scenario would run the nodes first, to measure them.

@@ -13,7 +13,6 @@ use elara_tokio::{claims, service};
 #[test]
 fn the_usual_sources_of_randomness_repeat() {
     repeated::expect_the_same_run_elsewhere(service(async |_| {
-        fastrand::seed(rand::random());
         let numbers = [rand::random(), rand8::random(), fastrand::u64(..)];
         claims::cover(&format!("{numbers:?} {}", uuid::Uuid::new_v4()));
         Ok(())
