@@ -646,12 +646,20 @@ fn each_statement_about_a_service_has_its_effect_or_is_not_tested() {
 #[test]
 fn no_effect_is_seen_without_its_statement() {
     let crashing = cluster().nodes(gateway()).survives([Fault::Crash]).clients(&workload::REGISTER);
+    let served = with_client(idle_service(), &workload::REGISTER);
+    let (plain, idle) = (cluster(), idle_service());
+
     for row in rows() {
-        let control = match row.effect {
-            Effect::InEachRun(_) => &crashing,
-            _ => &cluster(),
+        let (nodes, service): (&dyn System, &dyn System) = match row.effect {
+            Effect::InEachRun(_) => (&crashing, &served),
+            _ => (&plain, &idle),
         };
-        assert!(!row.effect.is_seen(control, &control.scenario()), "{}", row.statement);
+        for control in
+            [row.nodes.map(|_| nodes), row.service.map(|_| service)].into_iter().flatten()
+        {
+            let is_seen = row.effect.is_seen(control, &Form::Default.scenario(control));
+            assert!(!is_seen, "`{}` of {}", row.statement, control.description().name);
+        }
     }
 }
 
