@@ -8,14 +8,18 @@ pub const GLOSSARY: &[(&str, &str, &[&str])] = &[
         "recovery",
         "The last phase of a run: faults, message loss and load end, and the system must show that \
          it works.",
-        &["liveness"],
+        &["liveness", "recovery-phase"],
     ),
-    ("probe", "An update that a client repeats in the recovery phase until it succeeds.", &[]),
+    (
+        "probe",
+        "An update that a client repeats in the recovery phase until it succeeds.",
+        &["probes"],
+    ),
     (
         "unknown",
         "A run that proves nothing, because something was not checked or an assumption was broken; \
          or an operation that may have taken effect.",
-        &["inconclusive"],
+        &["inconclusive", "not-checked"],
     ),
     (
         "digest",
@@ -26,7 +30,7 @@ pub const GLOSSARY: &[(&str, &str, &[&str])] = &[
         "coverage",
         "How often a run reached the coverage points in the code of a system: rare branches that \
          tests should reach.",
-        &["coverage-point", "cover"],
+        &["coverage-point", "coverage-points", "cover", "reached", "never-reached"],
     ),
     (
         "root-cause",
@@ -66,18 +70,18 @@ pub const GLOSSARY: &[(&str, &str, &[&str])] = &[
     (
         "seed",
         "The number that decides all that is left to chance. The same seed gives the same run.",
-        &[],
+        &["seeds"],
     ),
     (
         "swarm",
-        "Random faults, of which each seed draws its own mix, on a cluster of its own size.",
-        &[],
+        "A nemesis in which each seed draws its own mix of faults, and varies the scenario's size.",
+        &["drawn"],
     ),
     (
         "step",
         "In a stepped run: one delivery, timer, request or restart. Nothing happens between \
          steps.",
-        &[],
+        &["steps"],
     ),
     (
         "generation",
@@ -87,10 +91,18 @@ pub const GLOSSARY: &[(&str, &str, &[&str])] = &[
     (
         "record",
         "A scenario file that repeats one failure. Shrinking makes it a small counterexample.",
-        &[],
+        &["records"],
     ),
-    ("counterexample", "A failing run, shrunk to what its failure needs.", &["shrink", "shrunk"]),
-    ("random-walk", "A stepped run whose next step is drawn at random, mostly a delivery.", &[]),
+    (
+        "counterexample",
+        "A failing run, shrunk to what its failure needs.",
+        &["shrink", "shrunk", "shrinking"],
+    ),
+    (
+        "random-walk",
+        "A stepped run whose next step is drawn at random, mostly a delivery.",
+        &["random-walks"],
+    ),
     (
         "episode",
         "In a stepped run: one chain of messages while all others wait, and then a partition.",
@@ -101,11 +113,233 @@ pub const GLOSSARY: &[(&str, &str, &[&str])] = &[
     ("safeguard", "A part of your nodes that `--without` turns off, to plant a bug.", &[]),
     ("store", "A value on a host of its own, which services call over the network.", &[]),
     ("excused", "A violation that proves nothing, as after a broken assumption.", &["withdrawn"]),
-    ("ablation", "A system with one pattern switched off, as by `--without`.", &[]),
-    ("elections", "How often a leader was elected after the first, even the same node again.", &[]),
+    (
+        "ablation",
+        "A system with one pattern switched off, as by `--without`.",
+        &["ablate", "experiment"],
+    ),
+    (
+        "elections",
+        "How often a leader was elected after the first, even the same node again.",
+        &["election"],
+    ),
     (
         "follower-lag",
         "The most log entries by which a replica was behind another in applying them.",
         &[],
+    ),
+    (
+        "verdict",
+        "The result of a run or a sweep: ok, violation, unknown or not deterministic. It is as \
+         expected if the scenario's `expect` names it.",
+        &["ok", "as-expected"],
+    ),
+    (
+        "violation",
+        "A checker's finding that the system has broken a property.",
+        &["violations", "violated"],
+    ),
+    (
+        "not-deterministic",
+        "Two runs of one seed differ, so a replay may not repeat a failure.",
+        &["deterministic"],
+    ),
+    (
+        "checker",
+        "Code that tests one property of a run. The property held, was violated, or had nothing \
+         to check because the run never exercised it.",
+        &["checkers", "checks", "held", "nothing-to-check"],
+    ),
+    (
+        "invariant",
+        "A property of your nodes' state that a checker of your own tests.",
+        &["invariants"],
+    ),
+    (
+        "not-tested",
+        "The faults, searches and parts of your cluster that no run has exercised.",
+        &[],
+    ),
+    (
+        "assumption",
+        "A condition that a system's guarantees depend on, such as that fsync does not lie. A \
+         random fault that would break one is held back.",
+        &["assumptions", "held-back"],
+    ),
+    (
+        "broken-rule",
+        "The first internal rule that a failing run violated, such as election safety. If only \
+         clients noticed the failure, it is a wrong answer.",
+        &["wrong-answer"],
+    ),
+    (
+        "known-failure",
+        "A violation that the scenario lists under `known`, so that it does not fail a sweep.",
+        &["known"],
+    ),
+    (
+        "notice",
+        "An event that violates no guarantee but may indicate a bug. `forbid` makes it a \
+         violation.",
+        &["noticed", "notices"],
+    ),
+    (
+        "sweep",
+        "Runs of one scenario under many seeds. A shard is the part of its seeds for one machine.",
+        &["shard"],
+    ),
+    (
+        "remembered-seeds",
+        "Seeds that failed in an earlier sweep of a scenario, and so run first.",
+        &[],
+    ),
+    (
+        "variation",
+        "A recorded failure with shifted faults and another seed. `replay` tries many, so that a \
+         change of timing does not pass for a fix.",
+        &["variations"],
+    ),
+    (
+        "workload",
+        "The operations that clients perform. Its level is the consistency model that their \
+         results must satisfy.",
+        &["level", "consistency"],
+    ),
+    ("history", "The start and the result of each client operation, in time order.", &[]),
+    (
+        "set-up",
+        "The time until all real servers are ready and `setup` has succeeded. Clients and faults \
+         wait for it.",
+        &["setup"],
+    ),
+    (
+        "stepped-run",
+        "A run in which a scheduler chooses the order of all messages and timers. The other \
+         searches of a swarm inject timed faults.",
+        &["stepped-runs", "chosen-order", "search", "searches", "timed-faults"],
+    ),
+    ("round", "A short sequence of related faults that a swarm draws.", &["rounds"]),
+    ("trigger", "The event that a fault waits for, such as a commit or a new leader.", &["upon"]),
+    (
+        "bad-network",
+        "In such a run, all links between nodes lose, duplicate or delay messages.",
+        &[],
+    ),
+    (
+        "lasting-cut",
+        "A one-way or partial partition that the recovery phase leaves in place around a \
+         connected majority.",
+        &["lasting-cuts"],
+    ),
+    ("sides", "A partition into two groups of nodes, which clients can both reach.", &[]),
+    ("clog", "A random fault that delays messages in one direction.", &["slow-link"]),
+    (
+        "lost-call",
+        "A random fault that drops the request or the reply of one call to a store. `slow-call` \
+         delays it.",
+        &["slow-call"],
+    ),
+    (
+        "fault-kind",
+        "A random fault is named after a fault, a shape of `partition`, or a key of `disk` or \
+         `clock`. Those entries have the details.",
+        &[
+            "one-way",
+            "random-sides",
+            "bridge",
+            "ring-majority",
+            "pairs",
+            "regions",
+            "power-failure-of-one",
+            "power-failure-of-majority",
+            "power-failure-of-all",
+            "sync-failure",
+            "read-error",
+            "write-error",
+            "full",
+            "slower",
+            "bit-rot",
+            "misdirected-write",
+            "latent-sectors",
+            "clock-step",
+            "clock-drift",
+            "clock-bound",
+        ],
+    ),
+    (
+        "stalled",
+        "A stalled link holds its messages, and a stalled disk or task hangs, until the fault \
+         ends.",
+        &["stall"],
+    ),
+    (
+        "eager",
+        "An eager client skips its think time around faults and elections.",
+        &["eager-clients"],
+    ),
+    ("spared", "Random faults skip a spared kind of nodes.", &[]),
+    (
+        "final-read",
+        "A read of a key in the recovery phase, which shows whether an update was lost.",
+        &["final-reads"],
+    ),
+    ("detection", "The time from a node's stop or pause until failure detectors suspect it.", &[]),
+    (
+        "unsynced",
+        "Written, but not yet made durable by an fsync. A power failure may lose it.",
+        &["at-risk", "missing-fsync"],
+    ),
+    (
+        "sector",
+        "The 512 bytes of a disk that survive or are lost together, unless a power failure tears \
+         them.",
+        &["sectors", "torn", "torn-write"],
+    ),
+    (
+        "file-system",
+        "The rules for what a power failure may lose: those of `ext4`, or the weaker ones of \
+         `posix`.",
+        &["ext4", "posix"],
+    ),
+    (
+        "crash-point",
+        "In a crash test: the moment after a file operation or a printed line. Each of its states \
+         is one set of files that may survive a crash there.",
+        &["crash-points", "state", "states"],
+    ),
+    (
+        "mistake",
+        "In a crash test: the common cause of some failed states, such as a missing fsync.",
+        &["mistakes"],
+    ),
+    (
+        "second-life",
+        "In a crash test: a restart of the program on a crashed state, which is then crashed \
+         again.",
+        &["second-lives"],
+    ),
+    (
+        "anomaly",
+        "A way in which transactions break an isolation level, named as by Adya and Elle. G1a is \
+         a read of an aborted write, and G1b of an intermediate one.",
+        &[
+            "anomalies",
+            "g1a",
+            "g1b",
+            "dirty-update",
+            "duplicate-elements",
+            "cyclic-versions",
+            "garbage-read",
+            "incompatible-order",
+            "future-read",
+            "internal",
+        ],
+    ),
+    (
+        "dependency-cycle",
+        "Transactions of which each must come before the next. G0 has only write dependencies, \
+         G1c also read dependencies, G-single one anti-dependency (a read that misses a write), \
+         G-nonadjacent several that are not adjacent, and G2-item adjacent ones.",
+        &["g0", "g1c", "g-single", "g-nonadjacent", "g2-item"],
     ),
 ];
