@@ -266,9 +266,16 @@ A scenario can turn on any other checker with its key `checks`.
 |---|---|---|---|
 ",
     );
+    let mut isolation_levels = Vec::new();
     for RegistryEntry { property: Property { name, about, .. }, applies_to, needs, .. } in
         checkers()
     {
+        // The reference of workloads defines these.
+        if *needs == "transactions (`txn`) in the history" {
+            isolation_levels.push(format!("`{name}`"));
+            continue;
+        }
+
         let applies_to = match applies_to {
             AppliesTo::EverySystem => "always",
             AppliesTo::MostSystems => "unless others are promised",
@@ -277,7 +284,12 @@ A scenario can turn on any other checker with its key `checks`.
         };
         writeln!(page, "| `{name}` | {about} | {applies_to} | {needs} |").expect("a text takes it");
     }
-    page
+
+    format!(
+        "{page}\nEach [isolation level](workloads.md#list-append) is a checker too. It runs if \
+         promised, and needs\ntransactions (`txn`) in the history: {}.\n",
+        isolation_levels.join(", ")
+    )
 }
 
 fn assert_up_to_date(path: &str, page: &str) {
@@ -331,9 +343,11 @@ fn workloads() -> Result<String, std::fmt::Error> {
         }
 
         let mut levels = (workload.levels)();
-        let names = levels.iter().map(|level| level.name).collect::<Vec<_>>().join("`, `");
-        let default = default_level.name;
-        writeln!(page, "\nLevels: `{names}`. A run checks `{default}` by default.")?;
+        let names = levels.iter().map(|level| {
+            let mark = if level.name == default_level.name { " (default)" } else { "" };
+            format!("`{}`{mark}", level.name)
+        });
+        writeln!(page, "\nLevels: {}.", names.collect::<Vec<_>>().join(", "))?;
 
         levels.retain(|level| !described.contains(&level.about));
         if !levels.is_empty() {

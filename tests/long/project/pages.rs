@@ -109,6 +109,8 @@ fn code(pattern: &Pattern) -> String {
 /// The page `reference/systems.md`.
 fn systems_page(systems: &[&dyn System]) -> String {
     let mut text = String::from(SYSTEMS_INTRODUCTION);
+    // Each row of an option, with the first system that has it. Later systems refer to that one.
+    let mut first_systems: BTreeMap<String, &str> = BTreeMap::new();
     let descriptions = systems.iter().map(|system| system.description());
     for system in descriptions.filter(|system| !system.host.has_processes) {
         text += &format!(
@@ -116,16 +118,30 @@ fn systems_page(systems: &[&dyn System]) -> String {
             system.name, system.about, system.presentation.text
         );
 
-        text += "| option | default | meaning |\n|---|---|---|\n";
+        let mut rows = String::new();
+        let mut shared: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for option in &system.options {
             let default = default_value(option.kind).map(|value| format!("`{value}`"));
             let default = default.unwrap_or_default();
-            text += &format!("| `{}` | {default} | {} |\n", option.name, option.about);
+            let row = format!("| `{}` | {default} | {} |\n", option.name, option.about);
+            let first = *first_systems.entry(row.clone()).or_insert(system.name);
+            if first == system.name {
+                rows += &row;
+            } else {
+                shared.entry(first).or_default().push(format!("`{}`", option.name));
+            }
+        }
+
+        if !rows.is_empty() {
+            text += &format!("| option | default | meaning |\n|---|---|---|\n{rows}\n");
+        }
+        for (first, names) in shared {
+            text += &format!("Options as in [{first}](#{first}): {}.\n\n", names.join(", "));
         }
 
         let names = system.ablations.iter().map(|ablation| ablation.name);
         let links: Vec<_> = names.map(|name| format!("[{name}](../patterns/{name}.md)")).collect();
-        text += &format!("\n`--without` switches off: {}.\n", links.join(", "));
+        text += &format!("`--without` switches off: {}.\n", links.join(", "));
     }
     text
 }
