@@ -50,10 +50,13 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.split_first() {
         Some((command, names)) if command == "score" => {
-            score::print("guiding", &guiding(), names);
-            score::print("set-aside", &set_aside::subjects(), names);
+            let found = score::print("guiding", &guiding(), names)
+                + score::print("set-aside", &set_aside::subjects(), names);
             score::print("variants", &variants(), names);
             score::print("shapes", &shapes::subjects(), names);
+            if names.is_empty() {
+                println!("score: planted {found:.0}");
+            }
             ExitCode::SUCCESS
         }
         _ => elara::cli::main(&all().iter().map(|subject| &*subject.system).collect::<Vec<_>>()),

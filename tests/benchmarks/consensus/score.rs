@@ -34,8 +34,9 @@ pub fn first_failure(subject: &Subject, bug: &Bug, mut seeds: Range<u64>) -> Opt
     })
 }
 
-/// Prints a row for each bug of a group that `names` selects, and then their average.
-pub fn print(group: &str, subjects: &[Subject], names: &[String]) {
+/// Prints a row for each bug of a group that `names` selects, and then their average. Returns
+/// that number of bugs.
+pub fn print(group: &str, subjects: &[Subject], names: &[String]) -> f64 {
     let mut failed_tests = Vec::new();
     for subject in subjects {
         for bug in subject.bugs {
@@ -46,10 +47,11 @@ pub fn print(group: &str, subjects: &[Subject], names: &[String]) {
         }
     }
 
+    let found = failed_tests.iter().sum::<u64>() as f64 / TESTS as f64;
     if !failed_tests.is_empty() {
-        let found = failed_tests.iter().sum::<u64>() as f64 / TESTS as f64;
         println!("{group}: {CASES} cases find {found:.1} of {} bugs", failed_tests.len());
     }
+    found
 }
 
 /// Returns the number of tests that have found the bug.
