@@ -219,7 +219,13 @@ fn obvious(name: &'static str) -> Cluster<Host> {
             hosts.iter().all(|host| host.socket.state() == SocketState::Connected)
         })
         .eventually("delivered", |hosts| {
-            hosts.pairs().all(|(from, to)| from.sent[..2] == to.counts()[..2])
+            let stalled = hosts.pairs().find(|(from, to)| from.sent[..2] != to.counts()[..2]);
+            let Some((from, to)) = stalled else { return Ok(()) };
+            let window = from.socket.get_metrics().map(|metrics| metrics.peer_rwnd_bytes);
+            if window == Some(0) && to.socket.messages_ready_count() == 0 {
+                return Err("the window is full, and the receiver has nothing to read");
+            }
+            Err("a reliable message is missing")
         })
 }
 
