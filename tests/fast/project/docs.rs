@@ -374,7 +374,7 @@ fn the_reference_of_workloads_is_up_to_date() {
 /// Writes the recorded figures of a file, each line `NAME FIGURE`, into the last cell of the row
 /// with that name. Each row of these tables must have a figure, and each figure a row.
 fn with_figures(tables: &str, file: &str, format: impl Fn(&str) -> String) -> String {
-    let recorded = fs::read_to_string(format!("tests/benchmarks/speed/{file}")).expect("a text");
+    let recorded = fs::read_to_string(format!("tests/benchmarks/{file}")).expect("a text");
     let figures = recorded.lines().map(|line| line.split_once(' ').expect("a name and a figure"));
     let mut figures: BTreeMap<&str, &str> = figures.collect();
 
@@ -389,7 +389,7 @@ fn with_figures(tables: &str, file: &str, format: impl Fn(&str) -> String) -> St
         writeln!(page, "{cells}| {} |", format(figure)).expect("a text takes it");
     }
 
-    assert!(figures.is_empty(), "docs/performance.md has no row for these of {file}: {figures:?}");
+    assert!(figures.is_empty(), "the page has no row for these of {file}: {figures:?}");
     page
 }
 
@@ -403,13 +403,39 @@ fn the_figures_of_performance_are_the_recorded_ones() {
         count @ ..10_000_000 => with_thousands_separators(count),
         count => format!("{} million", with_thousands_separators((count + 500_000) / 1_000_000)),
     };
-    let times = with_figures(times, "times.txt", str::to_owned);
-    assert_up_to_date(path, &(times + &with_figures(instructions, "instructions.txt", rounded)));
+    let times = with_figures(times, "speed/times.txt", str::to_owned);
+    assert_up_to_date(
+        path,
+        &(times + &with_figures(instructions, "speed/instructions.txt", rounded)),
+    );
 
     let text = prose(&page);
     for line in text.lines().filter(|line| !line.starts_with('|')) {
         let has_figure = line.contains(|letter: char| letter.is_ascii_digit());
         assert!(!has_figure, "nothing keeps this figure true; put it into a table: {line}");
+    }
+}
+
+#[test]
+fn the_scores_of_the_search_are_the_recorded_ones() {
+    let path = "docs/explanation/search.md";
+    let page = fs::read_to_string(path).expect("the page exists");
+    assert_up_to_date(path, &with_figures(&page, "scores.txt", str::to_owned));
+
+    let recorded = fs::read_to_string("tests/benchmarks/scores.txt").expect("a text");
+    let last_figure = |name: &str| {
+        let mut lines = recorded.lines().filter_map(|line| line.split_once(' '));
+        let (_, figures) = lines.find(|(other, _)| *other == name).expect("it is recorded");
+        figures.rsplit(' ').next().expect("a figure")
+    };
+    let readme = fs::read_to_string("README.md").expect("a text");
+    let readme = readme.split_whitespace().collect::<Vec<_>>().join(" ");
+    for headline in [
+        format!("- {} of [42 mutants", last_figure("raft-elara")),
+        format!("finds {}, and is {} times", last_figure("raft-loop"), last_figure("loop-speed")),
+        format!("- {} of 28 published bugs", last_figure("planted")),
+    ] {
+        assert!(readme.contains(&headline), "the README must say: {headline}");
     }
 }
 
