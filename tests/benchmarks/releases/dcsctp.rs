@@ -12,6 +12,7 @@ use elara::node::Stream;
 use elara::prelude::*;
 
 const MESSAGE_BYTES_MAX: usize = 4_100;
+const SACK: u8 = 3;
 const READ_PERIOD: Duration = Duration::from_millis(300);
 
 /// Each kind of message has its own stream.
@@ -52,7 +53,7 @@ fn text(packet: &[u8]) -> String {
         0 | 64 => "Data",
         1 => "Init",
         2 => "InitAck",
-        3 => "Sack",
+        SACK => "Sack",
         4 => "Heartbeat",
         5 => "HeartbeatAck",
         10 => "CookieEcho",
@@ -76,6 +77,8 @@ struct Host {
     reads_slowly: bool,
     has_partial_reliability: bool,
     is_read_due: bool,
+    /// Whether its latest SACK has left the peer no room.
+    is_window_full: bool,
     sent: [u32; 3],
     received: [BTreeSet<u32>; 3],
     /// The first error that the socket has reported.
@@ -101,6 +104,7 @@ impl Host {
             reads_slowly: config.is_on("read-slowly"),
             has_partial_reliability: config.is_on("partial-reliability"),
             is_read_due: false,
+            is_window_full: false,
             sent: [0; 3],
             received: Default::default(),
             error: None,
@@ -110,6 +114,11 @@ impl Host {
 
     fn counts(&self) -> [u32; 3] {
         self.received.each_ref().map(|numbers| numbers.len() as u32)
+    }
+
+    /// Whether it has no room, and no message whose reading would make some.
+    fn is_blocked(&self) -> bool {
+        self.is_window_full && self.socket.messages_ready_count() == 0
     }
 
     fn write(&mut self, Write { kind, bytes }: Write, ctx: &mut Context<'_, Self>) {
@@ -161,6 +170,9 @@ impl Host {
                 SocketEvent::SendPacket(packet) => {
                     if packet.len() > Options::default().mtu {
                         self.oversized_packet = Some(packet.len());
+                    }
+                    if packet[12] == SACK {
+                        self.is_window_full = packet[20..24] == [0; 4];
                     }
                     ctx.broadcast(&packet);
                 }
@@ -219,13 +231,13 @@ fn obvious(name: &'static str) -> Cluster<Host> {
             hosts.iter().all(|host| host.socket.state() == SocketState::Connected)
         })
         .eventually("delivered", |hosts| {
-            let stalled = hosts.pairs().find(|(from, to)| from.sent[..2] != to.counts()[..2]);
-            let Some((from, to)) = stalled else { return Ok(()) };
-            let window = from.socket.get_metrics().map(|metrics| metrics.peer_rwnd_bytes);
-            if window == Some(0) && to.socket.messages_ready_count() == 0 {
-                return Err("the window is full, and the receiver has nothing to read");
+            match hosts.pairs().find(|(from, to)| from.sent[..2] != to.counts()[..2]) {
+                Some((_, to)) if to.is_blocked() => {
+                    Err("the window is full, and the receiver has nothing to read".to_owned())
+                }
+                Some(_) => Err("a reliable message is missing".to_owned()),
+                None => Ok(()),
             }
-            Err("a reliable message is missing")
         })
 }
 
@@ -237,7 +249,10 @@ fn specified(name: &'static str) -> Cluster<Host> {
             hosts.changed().find_map(|host| host.error.clone()).map_or(Ok(()), Err)
         })
         .always("fits-mtu", |hosts| hosts.changed().all(|host| host.oversized_packet.is_none()))
-        .grows("received-in-order", |host| host.received[Kind::Ordered as usize].len() as u64)
+        // If a host stays blocked, `delivered` says so.
+        .grows("received-in-order", |host| {
+            (!host.is_blocked()).then(|| u64::from(host.counts()[Kind::Ordered as usize]))
+        })
 }
 
 fn main() -> ExitCode {
