@@ -118,9 +118,13 @@ fn fastrand_depends_only_on_the_seed_in_tasks_and_in_each_thread() {
             claims::cover(&fastrand::u64(..).to_string());
             std::thread::sleep(MILLISECOND);
         };
-        let (one, other) = (spawn_blocking(draw), spawn_blocking(draw));
+        // The first one sleeps, so the second gets a thread of its own.
+        let first = spawn_blocking(draw);
+        let second = spawn_blocking(draw);
         claims::cover(&fastrand::u64(..).to_string());
-        Ok(one.await.and(other.await)?)
+        first.await?;
+        second.await?;
+        Ok(())
     });
 
     let numbers = || {
@@ -128,7 +132,8 @@ fn fastrand_depends_only_on_the_seed_in_tasks_and_in_each_thread() {
         points.filter_map(|point| point.parse().ok()).collect::<BTreeSet<u64>>()
     };
     let first = numbers();
-    assert_eq!((first.len(), first), (4 * 3, numbers()));
+    assert_eq!(first.len(), 4 * 3, "each seed and thread has another number");
+    assert_eq!(first, numbers());
 }
 
 /// Runs that execute at the same time contend for the lock, and must not notice that.

@@ -647,7 +647,8 @@ fn each_statement_about_a_service_has_its_effect_or_is_not_tested() {
 fn no_effect_is_seen_without_its_statement() {
     let crashing = cluster().nodes(gateway()).survives([Fault::Crash]).clients(&workload::REGISTER);
     let served = with_client(idle_service().host("gateway", async |_| Ok(())), &workload::REGISTER);
-    let (plain, idle) = (cluster(), idle_service());
+    let plain = cluster();
+    let idle = idle_service();
 
     for row in rows() {
         let (nodes, service): (&dyn System, &dyn System) = match row.effect {
