@@ -1,5 +1,7 @@
 //! "Did you mean": finds the known name that an unknown one may stand for.
 
+use std::collections::BTreeSet;
+
 /// A known name, and other words that people use for the same thing, in kebab-case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KnownName<'a> {
@@ -36,7 +38,10 @@ pub fn did_you_mean<'a, K: Into<KnownName<'a>>>(
     known: impl IntoIterator<Item = K>,
 ) -> Option<String> {
     let known: Vec<KnownName<'a>> = known.into_iter().map(Into::into).collect();
-    let candidates = candidates(name, &known);
+    let mut candidates = candidates(name, &known);
+    // Things of different kinds may share a name.
+    let mut seen = BTreeSet::new();
+    candidates.retain(|&candidate| seen.insert(candidate));
     (!candidates.is_empty()).then(|| format!("did you mean {}?", one_of(&candidates)))
 }
 

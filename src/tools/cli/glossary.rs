@@ -339,7 +339,24 @@ pub const GLOSSARY: &[(&str, &str, &[&str])] = &[
         "dependency-cycle",
         "Transactions of which each must come before the next. G0 has only write dependencies, \
          G1c also read dependencies, G-single one anti-dependency (a read that misses a write), \
-         G-nonadjacent several that are not adjacent, and G2-item adjacent ones.",
-        &["g0", "g1c", "g-single", "g-nonadjacent", "g2-item"],
+         G-nonadjacent several that are not adjacent, and G2-item adjacent ones. With the suffix \
+         `-process` or `-realtime`, the cycle also needs the order of a process or of real time.",
+        &[
+            "g0",
+            "g1c",
+            "g-single",
+            "g-nonadjacent",
+            "g2-item",
+            "g0-process",
+            "g1c-process",
+            "g-single-process",
+            "g-nonadjacent-process",
+            "g2-item-process",
+            "g0-realtime",
+            "g1c-realtime",
+            "g-single-realtime",
+            "g-nonadjacent-realtime",
+            "g2-item-realtime",
+        ],
     ),
 ];

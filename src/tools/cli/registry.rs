@@ -147,7 +147,32 @@ pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
     for (name, about, synonyms) in GLOSSARY {
         entries.push(ListEntry::new(EntryKind::Words, name, about).synonyms(synonyms));
     }
+
+    let mut levels = level_entries(program);
+    levels.retain(|level| !entries.iter().any(|entry| entry.known_name().matches(&level.name)));
+    entries.extend(levels);
     entries
+}
+
+/// The consistency levels. Workloads may mean different things by one name.
+fn level_entries(program: &Program<'_>) -> Vec<ListEntry> {
+    let mut levels: SortedMap<&str, SortedMap<String, Vec<&str>>> = SortedMap::new();
+    for workload in program.workloads() {
+        for Level { name, about, property, .. } in (workload.levels)() {
+            let meaning = format!("{about} Its checker is `{}`.", property.name);
+            levels.entry(name).or_default().entry(meaning).or_default().push(workload.name);
+        }
+    }
+
+    let entries = levels.into_iter().map(|(name, meanings)| {
+        let paragraphs: Vec<String> = meanings
+            .iter()
+            .map(|(meaning, workloads)| format!("For {}: {meaning}", workloads.join(", ")))
+            .collect();
+        ListEntry::new(EntryKind::Words, name, "A consistency level of a workload.")
+            .with_text(paragraphs.join("\n\n"))
+    });
+    entries.collect()
 }
 
 /// The patterns that these systems have, and everything else that they can switch off.
