@@ -4,6 +4,7 @@
 //! *Shrinking* removes faults, operations and nodes from a failing run for as long as it still
 //! fails.
 
+use elara_base::words::count_of;
 use elara_explore::shrink::{Shrunk, Size};
 use serde_json::{Value, json};
 
@@ -46,7 +47,7 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
         text += &explanation_text(&[stop.to_string()], style.width);
     }
 
-    let runs = shrunk.runs;
+    let runs = count_of(shrunk.runs, "run");
     let is_random = shrunk.record.scenario.workload.script.is_none() && shrunk.after.operations > 0;
     let end = match (shrunk.complete, is_random) {
         (true, _) if shrunk.after.steps.is_some() => "no step can be left out",
@@ -57,7 +58,7 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
         }
         (false, _) => "stopped at the limit of runs or time; a shorter one may exist",
     };
-    text += &format!("{runs} runs in {}; {end}\n", span(saved.wall_ns));
+    text += &format!("{runs} in {}; {end}\n", span(saved.wall_ns));
     if let Some(rate) =
         shrunk.record.annotations.failure.as_ref().and_then(|failure| failure.variations)
     {
