@@ -69,47 +69,6 @@ fn a_fault_that_cancels_on_several_nodes_shows_the_handler_that_matters() {
     expect_violation(&cluster, "linearizability", &["n1 drops the handler of"]);
 }
 
-/// Each handler takes one of `permits` at this wait, and gives it back after the wait. It leaks the
-/// permit if it is dropped there.
-fn leaks_a_permit_at(wait: u32, permits: u32) -> Cluster<Cell<u32>> {
-    service(async move |_| Ok(Cell::new(permits)))
-        .nodes(1)
-        .client(&["bump"], async move |node, _| {
-            let free = node.service().await;
-            for _ in 1..wait {
-                sleep(MILLISECOND).await;
-            }
-            if free.get() == 0 {
-                return Reply::Refused("busy");
-            }
-
-            free.set(free.get() - 1);
-            sleep(MILLISECOND).await;
-            free.set(free.get() + 1);
-            Reply::ok(Value::Nil)
-        })
-        .survives([Fault::Cancellation])
-        .set(r#"nemesis={"swarm": ["cancel"]}"#)
-        .set("cpu.fifo-tasks=true")
-}
-
-fn is_stuck_in_some_run(cluster: &Cluster<Cell<u32>>) -> bool {
-    let is_stuck = |seed| run(cluster, seed).violations.iter().any(|it| it.checker == "progress");
-    (1..=500).any(is_stuck)
-}
-
-#[test]
-fn a_swarm_cancels_a_handler_at_any_wait() {
-    for wait in [2, 6, 20, 70] {
-        assert!(is_stuck_in_some_run(&leaks_a_permit_at(wait, 1)), "{wait}");
-    }
-}
-
-#[test]
-fn some_runs_cancel_often_enough_to_drain_a_pool() {
-    assert!(is_stuck_in_some_run(&leaks_a_permit_at(1, 64)));
-}
-
 /// Reports how many waits its handler had passed when it was dropped.
 struct Progress(Cell<usize>);
 

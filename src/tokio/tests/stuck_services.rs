@@ -1,13 +1,13 @@
 //! Async services that are stuck never pass.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::pending;
 
-use elara_tokio::{AtMost, Cluster, service};
+use elara_tokio::{AtMost, Cluster, Fault, Reply, Value, service};
 use support::stuck::{Store, assert_none_passes};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use crate::common::run;
+use crate::common::{MILLISECOND, run};
 
 #[test]
 fn no_stuck_service_passes() {
@@ -27,4 +27,45 @@ fn no_stuck_service_passes() {
         let cluster = case.set.iter().fold(cluster, Cluster::set);
         run(&cluster, cluster.scenario().seed)
     });
+}
+
+/// Each handler takes one of `permits` at this wait, and gives it back after the wait. It leaks the
+/// permit if it is dropped there.
+fn leaks_a_permit_at(wait: u32, permits: u32) -> Cluster<Cell<u32>> {
+    service(async move |_| Ok(Cell::new(permits)))
+        .nodes(1)
+        .client(&["bump"], async move |node, _| {
+            let free = node.service().await;
+            for _ in 1..wait {
+                sleep(MILLISECOND).await;
+            }
+            if free.get() == 0 {
+                return Reply::Refused("busy");
+            }
+
+            free.set(free.get() - 1);
+            sleep(MILLISECOND).await;
+            free.set(free.get() + 1);
+            Reply::ok(Value::Nil)
+        })
+        .survives([Fault::Cancellation])
+        .set(r#"nemesis={"swarm": ["cancel"]}"#)
+        .set("cpu.fifo-tasks=true")
+}
+
+fn is_stuck_in_some_run(cluster: &Cluster<Cell<u32>>) -> bool {
+    let is_stuck = |seed| run(cluster, seed).violations.iter().any(|it| it.checker == "progress");
+    (1..=500).any(is_stuck)
+}
+
+#[test]
+fn a_swarm_cancels_a_handler_at_any_wait() {
+    for wait in [2, 6, 20, 70] {
+        assert!(is_stuck_in_some_run(&leaks_a_permit_at(wait, 1)), "{wait}");
+    }
+}
+
+#[test]
+fn some_runs_cancel_often_enough_to_drain_a_pool() {
+    assert!(is_stuck_in_some_run(&leaks_a_permit_at(1, 64)));
 }

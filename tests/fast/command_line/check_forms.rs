@@ -229,17 +229,3 @@ fn each_key_of_a_set_or_a_counter_is_checked_alone() {
         json!(["1 update too late for the final reads", "1 key on which no answer could be wrong"])
     );
 }
-
-/// Both inputs are endless.
-#[cfg(target_os = "linux")]
-#[test]
-fn a_history_that_does_not_fit_into_the_memory_is_refused() {
-    let text = "x".repeat(50_000);
-    let write = sequential(&[(0, "write", &text, &text)]);
-    for input in [r#"yes "$1""#, r#"(echo '{"value": ['; yes "\"$1\"," | tr -d '\n{}')"#] {
-        let script = format!(r#"ulimit -v 150000; {input} | "$0" check - --model register"#);
-        let mut shell = std::process::Command::new("sh");
-        let output = shell.args(["-c", &script, env!("CARGO_BIN_EXE_elara"), &write]).output();
-        support::program::refused(&output.unwrap(), "there is not enough memory");
-    }
-}

@@ -6,7 +6,7 @@ use support::stderr;
 
 const RUN: &str = "run calm.json -q --set duration=100ms --set faults=[]";
 const SWEEP: &str = "sweep calm.json -q --seeds 1 --set duration=100ms --set faults=[]";
-const SHRINK: &str = "shrink split.json -q --runs 1 --jobs 1";
+const SHRINK: &str = "shrink split.json -q --runs 1 --jobs 1 --set workload.think=400ms";
 const RECORD: &str = "split-seed-1-without-majority-quorum";
 
 /// A folder that also has a history.
@@ -124,8 +124,8 @@ fn each_output_replaces_an_earlier_one_and_an_empty_file() {
         "merge out.json --out merged.json --report run.html".into(),
         "check h.jsonl --model register --report check.json".into(),
         "compare drawn.json --seed 1 --seed 2 --report compare.json".into(),
-        "crash-test drawn.json --until 1ms --out out.json --report crash.json".into(),
-        "crash-test drawn.json --until 1ms --report crash.html".into(),
+        "crash-test drawn.json --until 1ms --for 50ms --out out.json --report crash.json".into(),
+        "crash-test drawn.json --until 1ms --for 50ms --report crash.html".into(),
     ] {
         assert_done(&place, &command);
         assert_done(&place, &command);
@@ -173,7 +173,8 @@ fn a_sweep_keeps_an_edited_record_and_names_the_new_one() {
 #[test]
 fn a_suggested_command_does_not_turn_a_file_into_an_option() {
     let place = folder();
-    place.write("-a.json", &place.read("split.json").replace("\"split\"", "\"-a\""));
+    let scenario = place.read("split.json").replace("20ms", "400ms");
+    place.write("-a.json", &scenario.replace("\"split\"", "\"-a\""));
 
     let report = assert_done(&place, "run -q -- -a.json");
     assert!(report.contains(" run ./-a.json --seed 1"), "{report}");

@@ -3,8 +3,22 @@
 
 use std::fs;
 
+use elara_workloads::WORKLOADS;
 use support::program::{SMALL, elara, elara_reading, out, refused};
 use support::stderr;
+
+#[test]
+fn explain_knows_each_consistency_level_and_each_cycle() {
+    let levels = WORKLOADS.iter().flat_map(|workload| (workload.levels)());
+    let mut words = vec!["explain", "G0-process", "G-single-realtime"];
+    words.extend(levels.map(|level| level.name));
+    let pages = elara(&words);
+    assert_eq!(pages.status.code(), Some(0), "{}", stderr(&pages));
+    assert!(out(&pages).contains("Its checker is `linearizability`."));
+
+    // A workload and a checker have this name.
+    refused(&elara(&["explain", "ique-id"]), "did you mean `unique-ids`?");
+}
 
 #[test]
 fn commands_accept_common_synonyms() {
@@ -60,5 +74,20 @@ fn check_gives_a_recorded_history_the_verdict_of_its_run() {
         let output = elara(&["check", &path]);
         assert_eq!(output.status.code(), Some(code), "{}{}", out(&output), stderr(&output));
         assert!(out(&output).contains(level), "{}", out(&output));
+    }
+}
+
+/// Both inputs are endless.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_history_that_does_not_fit_into_the_memory_is_refused() {
+    let text = "x".repeat(50_000);
+    let entry = |phase| format!("{{:process 0 :type :{phase} :f :write :value {text}}}\n");
+    let write = entry("invoke") + &entry("ok");
+    for input in [r#"yes "$1""#, r#"(echo '{"value": ['; yes "\"$1\"," | tr -d '\n{}')"#] {
+        let script = format!(r#"ulimit -v 150000; {input} | "$0" check - --model register"#);
+        let mut shell = std::process::Command::new("sh");
+        let output = shell.args(["-c", &script, env!("CARGO_BIN_EXE_elara"), &write]).output();
+        refused(&output.expect("there is a shell"), "there is not enough memory");
     }
 }
