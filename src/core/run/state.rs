@@ -42,8 +42,8 @@ pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
 
         let after = dump.states.iter().find(|(other, _)| *other == node);
         if dump.is_late {
-            let hint = "the run was too long to keep the state before it; `run` in place of \
-                `replay` shows it";
+            let hint = "the run was too long for a replay to keep the state before it; `run` \
+                shows it, as does the test that found the failure";
             sections.push((
                 format!("The changes of {name} in its last step are missing"),
                 vec![hint.into()],
