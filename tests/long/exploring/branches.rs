@@ -353,7 +353,10 @@ fn the_last_caption_names_a_request_only_if_the_visitor_has_sent_it() {
     check_all(lessons().iter().step_by(effort::sample_size(3, 1)), |file| {
         let lesson = Visit::with_pattern(file);
         let node = &lesson.scenario.cluster.names[0];
-        let paused = lesson.act(lesson.time_of_step(1), &Action::Pause(node.clone()));
+        // A lesson may begin with a node that is paused or down.
+        let offers = lesson.offers(lesson.time_of_step(1)).concat();
+        let pause = offers.iter().find(|offer| matches!(offer, Action::Pause(_)));
+        let paused = lesson.act(lesson.time_of_step(1), pause.expect("a node runs"));
         assert!(!paused.last_caption().contains("request"), "{file}: {}", paused.last_caption());
 
         // The read comes when other writes of the lesson are nearer.
