@@ -2,6 +2,7 @@
 //! each result is checked by further runs.
 
 use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
+use elara_run::options::RunOptions;
 use elara_scenario::Scenario;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
@@ -21,6 +22,19 @@ fn shrunk(scenario: &Scenario, checker: &str, runs_max: u64) -> Shrunk {
     result.unwrap_or_else(|error| panic!("{error}: {}", scenario.to_json()))
 }
 
+/// Whether the two runs have the same events until a wait of the first can reach its limit. Some
+/// seeds pause for a share of `recovery`, so more time can give them another schedule.
+fn is_same_until_the_limit(record: &Scenario, longer_recovery: &Scenario) -> bool {
+    let limit = record.fault_window().to + record.recovery;
+    let [first, second] = [record, longer_recovery].map(|scenario| {
+        let options = RunOptions { keep_trace: true, ..RunOptions::default() };
+        let trace = support::book::run(scenario, &options).unwrap().recording.trace;
+        let events = trace.iter().take_while(|event| event.at < limit);
+        events.map(|event| (event.at, event.node)).collect::<Vec<_>>()
+    });
+    first == second
+}
+
 /// The reason why a shrunk run is not a valid counterexample, if there is one.
 fn flaw(original: &Scenario, Shrunk { record, checker, .. }: &Shrunk) -> Option<&'static str> {
     let record = Scenario::parse("record", record.to_json().as_bytes(), &[]).unwrap();
@@ -29,7 +43,9 @@ fn flaw(original: &Scenario, Shrunk { record, checker, .. }: &Shrunk) -> Option<
 
     if !violated(&record).contains(checker) {
         Some("it does not fail")
-    } else if !violated(&longer_recovery).contains(checker) {
+    } else if !violated(&longer_recovery).contains(checker)
+        && is_same_until_the_limit(&record, &longer_recovery)
+    {
         Some("it does not fail with more time to recover")
     } else if !violated(&correct).is_empty() {
         Some("the correct system fails too")
