@@ -6,7 +6,7 @@ use std::slice;
 
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
-use elara_base::trace::Stage;
+use elara_base::trace::{HELLO, Stage};
 use elara_explanation::Explanation;
 use elara_report::scene::Scene;
 use elara_run::expand;
@@ -207,19 +207,35 @@ fn the_scheduler_duplicates_and_restarts_if_the_system_survives_that() {
     });
 }
 
+/// The events in which a node sends its first message to a peer after a hello from it.
+fn first_on_their_connections(run: &RunReport) -> BTreeSet<u64> {
+    let mut greeted = BTreeSet::new();
+    let mut firsts = BTreeSet::new();
+    for event in &run.recording.trace {
+        match event.fact {
+            Fact::Delivered { from, kind: HELLO, .. } => _ = greeted.insert((event.node, from)),
+            Fact::Sent { to, kind, .. } if kind != HELLO && greeted.remove(&(event.node, to)) => {
+                firsts.insert(event.number);
+            }
+            _ => {}
+        }
+    }
+    firsts
+}
+
 #[test]
 fn a_connection_keeps_its_order_and_loses_messages_only_when_it_breaks() {
     check_until_found(WITH_CRASHES, Links::Ordered, |run| {
         let mut gaps = 0;
         let mut expected = BTreeMap::new();
+        let firsts = first_on_their_connections(run);
         for event in &run.recording.trace {
             let Fact::Delivered { from, number, kind } = event.fact else { continue };
-            let next = expected.insert((from, event.node), number + 1).unwrap_or(0);
-            assert!(
-                number == next || (number > next && kind == elara_base::trace::HELLO),
-                "seed {}: {event:?}",
-                run.seed
-            );
+            let before = expected.insert((from, event.node), (number + 1, kind));
+            let (next, kind_before) = before.unwrap_or((0, HELLO));
+            // Until it has the hello of its peer, a node sends on the broken connection.
+            let may_skip = kind == HELLO || (kind_before == HELLO && firsts.contains(&event.cause));
+            assert!(number == next || (number > next && may_skip), "seed {}: {event:?}", run.seed);
             gaps += u32::from(number > next);
         }
         gaps > 0
