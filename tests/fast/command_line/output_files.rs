@@ -124,8 +124,8 @@ fn each_output_replaces_an_earlier_one_and_an_empty_file() {
         "merge out.json --out merged.json --report run.html".into(),
         "check h.jsonl --model register --report check.json".into(),
         "compare drawn.json --seed 1 --seed 2 --report compare.json".into(),
-        "crash-test drawn.json --until 1ms --for 50ms --out out.json --report crash.json".into(),
-        "crash-test drawn.json --until 1ms --for 50ms --report crash.html".into(),
+        "crash-test drawn.json --until 1ms --out out.json --report crash.json".into(),
+        "crash-test drawn.json --until 1ms --report crash.html".into(),
     ] {
         assert_done(&place, &command);
         assert_done(&place, &command);
