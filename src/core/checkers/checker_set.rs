@@ -276,13 +276,18 @@ impl Checkers {
     /// Adds a checker.
     #[must_use]
     pub fn with(mut self, check: impl Into<Check>) -> Self {
-        let mut check: Check = check.into();
+        self.add(check.into());
+        self
+    }
+
+    /// Not generic, so that it is compiled with this crate's optimisation, not with the caller's.
+    fn add(&mut self, mut check: Check) {
         if let Build::Once(build) | Build::ForEachGroup(build) = check.build {
             check.instances.push(build(&self.run.options));
         }
         // Panics have no checker.
         if check.instances.is_empty() {
-            return self;
+            return;
         }
 
         let index = self.active.len();
@@ -294,7 +299,6 @@ impl Checkers {
             self.invariants.push(index);
         }
         self.active.push(check);
-        self
     }
 
     /// Why the recovery phase must go on, if a checker [awaits](Checker::awaits) anything. Of

@@ -46,7 +46,9 @@ pub(super) fn select(
         scenario.levels().into_iter().map(|level| level.for_run(scenario.cluster.served())),
     );
     for entry in checkers::checkers() {
-        checks.extend(built_in_check(entry, scenario, &options)?);
+        if let Some(check) = built_in_check(entry, scenario, &options)? {
+            checks.push(check);
+        }
     }
     checks.extend(system.invariants().iter().map(Check::from));
 

@@ -15,7 +15,6 @@ use elara_base::trace::Interest;
 use elara_base::words::format_duration;
 use elara_checkers::registry::{PANIC, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
-use elara_scenario::checkers;
 use elara_scenario::{Annotations, Scenario};
 use elara_simulation::outcome::{FaultOrigin, FaultSpan, Outcome};
 use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, TOO_MANY_DOWN};
@@ -302,11 +301,10 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     let undecided =
         outcome.verdicts.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Unknown(_)));
 
-    // Registered properties that were checked, though neither required nor declared by the system.
+    let declared = &scenario.system.description.invariants;
     let optional = outcome.verdicts.iter().filter(|(property, _)| !property.is_required);
-    let undeclared = optional.map(|(property, _)| property.name).filter(|name| {
-        checkers::entry(name).is_some() && !scenario.system.description.invariants.contains(name)
-    });
+    let undeclared =
+        optional.map(|(property, _)| property.name).filter(|name| !declared.contains(name));
 
     let mut levels = scenario.levels();
     levels.retain(|level| !scenario.checks.removes(&level.property));

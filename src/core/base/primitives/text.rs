@@ -98,6 +98,11 @@ impl From<String> for Text {
     /// Records where the text has ids such as `node#0`, so that reports can show names instead.
     fn from(written: String) -> Self {
         let mut references = Vec::new();
+        // Every reference has a digit, and most texts have none.
+        if !written.bytes().any(|byte| byte.is_ascii_digit()) {
+            return Self { written, references };
+        }
+
         let mut rest = written.as_str();
         while let Some(first) = rest.chars().next() {
             rest = if let Some((reference, after)) = Reference::parse(rest) {

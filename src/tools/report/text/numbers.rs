@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use elara_base::primitives::time::nanos;
 use elara_run::report::{ProcessorUsage, RunReport, ViolationReport};
+use elara_scenario::checkers;
 
 use crate::text::{Page, TextColor, comma_list, span, with_thousands_separators};
 use crate::{chaos, metrics, operations};
@@ -31,7 +32,10 @@ pub(super) fn render(run: &RunReport, page: &mut Page) {
     }
     page.wrapped_field("Held", &comma_list(&run.held));
     for (checker, reason) in &run.nothing_to_check {
-        if !run.overview.undeclared.contains(&checker.as_str()) {
+        // Most built-in checkers that a system does not declare are about other kinds of systems.
+        let is_irrelevant = run.overview.undeclared.contains(&checker.as_str())
+            && checkers::entry(checker).is_some();
+        if !is_irrelevant {
             page.wrapped_line(&format!("nothing to check for {checker}: {reason}"));
         }
     }
