@@ -135,10 +135,11 @@ pub fn explain(names: &[String], program: &Program<'_>) -> Result<Exit, Failure>
     Ok(Exit::AsExpected)
 }
 
-/// The entries with exactly this name; or else those that have it as a synonym.
+/// The entries with exactly this name. If there is none, or only a consistency level, also those
+/// that have it as a synonym.
 fn find_entries<'a>(name: &str, entries: &'a [ListEntry]) -> Vec<&'a ListEntry> {
     let exact: Vec<&ListEntry> = entries.iter().filter(|entry| entry.name == name).collect();
-    if !exact.is_empty() {
+    if exact.iter().any(|entry| !entry.is_level) {
         return exact;
     }
     entries.iter().filter(|entry| entry.known_name().matches(name)).collect()

@@ -92,6 +92,8 @@ pub struct ListEntry {
     pub text: String,
     /// The pattern that it is about, if elara can describe that.
     pub pattern: Option<&'static Pattern>,
+    /// Whether it is a consistency level, whose name may also be a synonym of other entries.
+    pub is_level: bool,
 }
 
 impl ListEntry {
@@ -103,6 +105,7 @@ impl ListEntry {
             about: about.into(),
             text: String::new(),
             pattern: None,
+            is_level: false,
         }
     }
 
@@ -148,8 +151,11 @@ pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
         entries.push(ListEntry::new(EntryKind::Words, name, about).synonyms(synonyms));
     }
 
+    // The entry of a checker with the name of a level describes that level.
     let mut levels = level_entries(program);
-    levels.retain(|level| !entries.iter().any(|entry| entry.known_name().matches(&level.name)));
+    levels.retain(|level| {
+        !entries.iter().any(|entry| entry.kind == EntryKind::Checkers && entry.name == level.name)
+    });
     entries.extend(levels);
     entries
 }
@@ -159,7 +165,7 @@ fn level_entries(program: &Program<'_>) -> Vec<ListEntry> {
     let mut levels: SortedMap<&str, SortedMap<String, Vec<&str>>> = SortedMap::new();
     for workload in program.workloads() {
         for Level { name, about, property, .. } in (workload.levels)() {
-            let meaning = format!("{about} Its checker is `{}`.", property.name);
+            let meaning = format!("{about} Its checker is {}.", property.name);
             levels.entry(name).or_default().entry(meaning).or_default().push(workload.name);
         }
     }
@@ -169,8 +175,8 @@ fn level_entries(program: &Program<'_>) -> Vec<ListEntry> {
             .iter()
             .map(|(meaning, workloads)| format!("For {}: {meaning}", workloads.join(", ")))
             .collect();
-        ListEntry::new(EntryKind::Words, name, "A consistency level of a workload.")
-            .with_text(paragraphs.join("\n\n"))
+        let entry = ListEntry::new(EntryKind::Words, name, "A consistency level of a workload.");
+        ListEntry { is_level: true, ..entry.with_text(paragraphs.join("\n\n")) }
     });
     entries.collect()
 }

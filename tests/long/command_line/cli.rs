@@ -9,12 +9,29 @@ use support::stderr;
 
 #[test]
 fn explain_knows_each_consistency_level_and_each_cycle() {
+    let explain = |names: &[&str]| {
+        let pages = elara(&[&["explain"], names].concat());
+        assert_eq!(pages.status.code(), Some(0), "{}", stderr(&pages));
+        out(&pages)
+    };
+
     let levels = WORKLOADS.iter().flat_map(|workload| (workload.levels)());
-    let mut words = vec!["explain", "G0-process", "G-single-realtime"];
-    words.extend(levels.map(|level| level.name));
-    let pages = elara(&words);
-    assert_eq!(pages.status.code(), Some(0), "{}", stderr(&pages));
-    assert!(out(&pages).contains("Its checker is `linearizability`."));
+    let levels: Vec<&str> = levels.map(|level| level.name).collect();
+    let pages = explain(&levels);
+    for level in levels {
+        let headings = [format!("{level} (checker)"), format!("{level} (word in reports)")];
+        assert!(pages.lines().any(|line| headings.contains(&line.to_owned())), "{level}");
+    }
+    assert!(pages.contains("Its checker is linearizability."));
+    // `exactly-once` is also a synonym of this pattern.
+    assert!(pages.contains("idempotent-receiver (pattern)"));
+
+    let cycles: Vec<String> = ["G0", "G1c", "G-single", "G-nonadjacent", "G2-item"]
+        .iter()
+        .flat_map(|cycle| ["", "-process", "-realtime"].map(|order| format!("{cycle}{order}")))
+        .collect();
+    let pages = explain(&cycles.iter().map(String::as_str).collect::<Vec<_>>());
+    assert_eq!(pages.matches("dependency-cycle (word in reports)").count(), cycles.len());
 
     // A workload and a checker have this name.
     refused(&elara(&["explain", "ique-id"]), "did you mean `unique-ids`?");
