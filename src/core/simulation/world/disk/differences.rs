@@ -83,7 +83,7 @@ pub fn truncated_at(edits: &[PastEdit]) -> usize {
 /// The data that a background sync writes: the dirty sectors as they were at its start.
 #[derive(Clone, Debug, Default)]
 pub struct Capture {
-    /// The sectors, each with its content.
+    /// The sectors, each with its content, which is empty for a hole.
     pub sectors: SectorList,
     /// The file's length on the platter after the sync.
     pub platter_len: usize,

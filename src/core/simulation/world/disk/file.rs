@@ -164,7 +164,7 @@ impl FileContent {
     ) -> Differences {
         let old = self.take_differences(spare, self.unsynced.platter_len);
         for entry in old.sectors.entries() {
-            let cached = self.bytes.sector(entry.sector);
+            let cached = self.bytes.stored(entry.sector);
             let state = if is_abandoned(entry.sector, cached) {
                 SectorState::Abandoned
             } else {
@@ -182,7 +182,7 @@ impl FileContent {
         let is_in_range =
             |sector: &Sector| range.start < sector.end() && sector.start() < range.end;
         for sector in self.dirty().filter(is_in_range) {
-            spare.sectors.push(sector, SectorState::Dirty, self.bytes.sector(sector));
+            spare.sectors.push(sector, SectorState::Dirty, self.bytes.stored(sector));
         }
 
         let platter_len = self.synced_len(spare.sectors.entries().last().map(|last| last.sector));
@@ -219,7 +219,7 @@ impl FileContent {
         let later_cut = truncated_at(newer);
         let write_to_platter = |file: &mut Self, entry: &SectorEntry| {
             let content = capture.sectors.bytes_of(entry);
-            let is_clean = file.bytes.sector(entry.sector) == content
+            let is_clean = file.bytes.stored(entry.sector) == content
                 && entry.sector.start() + content.len() <= later_cut
                 && later.clone().all(|later| later.leaves_unchanged(entry.sector, content));
             if !is_clean {

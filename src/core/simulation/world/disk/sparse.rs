@@ -95,15 +95,8 @@ impl SparseBytes {
         extent.run(offset)
     }
 
-    /// The bytes of a sector. They are fewer at the end of the file, and none beyond it.
-    pub fn sector(&self, sector: Sector) -> &[u8] {
-        match self.stored(sector) {
-            [] => sector.before(ZEROS, self.len),
-            stored => stored,
-        }
-    }
-
-    /// Like [`sector`](Self::sector), but empty in a hole.
+    /// The bytes of a sector. They are fewer at the end of the file, and none beyond it or in a
+    /// hole.
     #[inline]
     pub fn stored(&self, sector: Sector) -> &[u8] {
         sector.before(self.run(sector.start()), self.len.min(sector.end()))

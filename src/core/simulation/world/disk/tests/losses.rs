@@ -49,6 +49,23 @@ fn losing_a_resize_also_loses_the_later_ones_and_leaves_no_zeros() {
     assert_eq!(bench.content("a"), [7; 2_000]);
 }
 
+#[test]
+fn a_hole_that_a_background_sync_has_captured_stays_a_hole() {
+    let mut bench = DiskBench::new(options());
+    let file = bench.open("a");
+    bench.write(file, 1_024, &[7; 100]).unwrap();
+    for len in [0, 1_025] {
+        bench.set_len(file, len);
+    }
+    let _ = bench.disk.start_sync(bench.now, file);
+    bench.write(file, 1_536, &[7]).unwrap();
+    bench.sync_directory("");
+
+    let before = bench.disk.digest();
+    bench.disk.power_failure_with(bench.now, &[]);
+    assert_eq!(bench.disk.digest(), before);
+}
+
 /// The path and the content of each file that the steps of the property tests can make.
 fn files(bench: &mut DiskBench) -> Vec<(&'static str, Vec<u8>)> {
     let read = |path| {
