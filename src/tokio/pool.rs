@@ -3,9 +3,12 @@
 //! They are real threads, but only one thread of a run executes at a time. One of the pool runs
 //! until it waits: for the disk, a socket, a lock, a channel or the time. In each turn of the node,
 //! those that can go on run once before the tasks and once after them, in a random order.
+//!
+//! When a process ends, each thread that is in the middle of blocking work is killed, because its
+//! code must neither go on nor see an error. Rust cannot unwind it, so its memory leaks.
 
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
@@ -13,13 +16,18 @@ use std::time::Duration;
 use elara_base::node::context::Machine;
 use elara_base::primitives::time::LocalTime;
 use elara_sandbox::Escape;
-use elara_sandbox::posix::{Thread, refuse, skip_time, suspend};
+use elara_sandbox::posix::{Thread, is_pool_thread, refuse, skip_time, suspend};
 use tokio::task::coop::unconstrained;
 
 use crate::process::Process;
 
-/// After the end of its process, a thread may wait this often. Then it stays suspended for good.
+/// After the end of its process, a thread may wait this often. Then it is killed.
 const LAST_WAITS_MAX: u32 = 100;
+
+/// A program kills this many threads at the ends of their processes. A long search would run out of
+/// memory, so later ones go on until they return, and their calls have no effect.
+const KILLS_MAX: usize = 1_000;
+static KILLS: AtomicUsize = AtomicUsize::new(0);
 
 /// A longer timeout counts as none. It could overflow the clock.
 const TIMEOUT_MAX: Duration = Duration::from_secs(10 * 365 * 86_400);
@@ -39,6 +47,8 @@ pub(crate) struct Pool {
 #[derive(Default)]
 struct Wait {
     timeout: Option<Duration>,
+    /// Whether the thread is in the middle of blocking work, and not idle.
+    is_working: bool,
     /// It is set when the thread first suspends itself.
     deadline: OnceLock<LocalTime>,
     is_woken: AtomicBool,
@@ -48,7 +58,7 @@ struct Wait {
 impl Wait {
     fn new(timeout: Option<Duration>) -> Arc<Self> {
         let timeout = timeout.filter(|timeout| *timeout < TIMEOUT_MAX);
-        Arc::new(Self { timeout, ..Self::default() })
+        Arc::new(Self { timeout, is_working: tokio::task::try_id().is_some(), ..Self::default() })
     }
 
     fn is_woken(&self) -> bool {
@@ -73,7 +83,7 @@ impl Pool {
 
     /// Adds a thread that has not run yet.
     pub fn adopt(&mut self, thread: Thread) {
-        let wait = Wait::new(None);
+        let wait = Arc::<Wait>::default();
         wait.wake_by_ref();
         self.suspended.push((thread, wait));
     }
@@ -108,6 +118,10 @@ impl Process {
 
     /// Waits for a future; `None` after the timeout, or once the process has ended.
     pub fn block_on<F: Future>(&self, future: F, timeout: Option<Duration>) -> Option<F::Output> {
+        if self.has_exited() {
+            self.stop_thread();
+        }
+
         let wait = Wait::new(timeout);
         let waker = Waker::from(Arc::clone(&wait));
         // The thread may be within `Handle::block_on`, and have used up the budget of that poll.
@@ -119,6 +133,14 @@ impl Process {
                 Poll::Pending if wait.has_timed_out() => return None,
                 Poll::Pending => self.suspend(&wait),
             }
+        }
+    }
+
+    /// Suspends this thread, if it is one of the pool, because its process has ended. Its calls
+    /// would fail at once, so a loop that retries them would never wait.
+    pub fn stop_thread(&self) {
+        if is_pool_thread() {
+            self.suspend(&Wait::new(None));
         }
     }
 
@@ -191,9 +213,17 @@ impl Process {
         wait.is_woken()
     }
 
-    /// Lets the threads of a process that has ended return. Their calls fail, and have no effect.
+    /// Ends the threads of a process that has ended. The idle ones return.
     pub fn end_threads(&self) {
-        for _ in 0..LAST_WAITS_MAX {
+        let may_kill = || KILLS.fetch_add(1, Ordering::Relaxed) < KILLS_MAX;
+        for round in 0..=LAST_WAITS_MAX {
+            let must_kill = |(_, wait): &mut (Thread, Arc<Wait>)| {
+                round == LAST_WAITS_MAX || (wait.is_working && may_kill())
+            };
+            let killed: Vec<_> = self.pool().suspended.extract_if(.., must_kill).collect();
+            for (thread, _) in killed {
+                thread.kill();
+            }
             if self.pool().is_empty() {
                 return;
             }

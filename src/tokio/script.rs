@@ -49,6 +49,7 @@ pub(crate) fn show_state(host: NodeId, state: Option<&StateSlot>) {
 ///         TcpStream::connect("n1:7000").await?;
 ///         Ok(())
 ///     })
+///     .portable()
 ///     .expect_ok(1..=10);
 /// ```
 pub struct ScriptContext<S = ()> {
@@ -88,7 +89,8 @@ impl<S: 'static> ScriptContext<S> {
     }
 
     /// Looks at the value that the service has returned on a node, through any partition. `None`
-    /// if the node is down or still starting. `look` must only read: the node does not run for it.
+    /// if the node is down or still starting. `look` must only read memory: the node does not run
+    /// for it, so it has none of its files.
     ///
     /// # Panics
     /// If the cluster is traced.
@@ -102,7 +104,7 @@ impl<S: 'static> ScriptContext<S> {
 
         let state = STATES.with_borrow(|states| states.get(&node).cloned())?;
         let state = state.get()?.downcast_ref().expect("all nodes run the service");
-        Some(crate::runtime::waking_others(|| look(state)))
+        Some(crate::runtime::waking_others(|| crate::confinement::run_reader(|| look(state))))
     }
 
     /// Loses all packets between two groups of hosts, also those in flight.

@@ -36,6 +36,9 @@ const NOTE_CHECKS_MAX: u32 = 12;
 /// How long that thread waits for the report, which may need a lock that it holds.
 const REPORT_TIME_MAX: Duration = Duration::from_secs(60);
 
+const TRACED: &str = "All nodes share this process, its statics and its locks. With `.traced()`, \
+    each is a process of its own, which may exit, abort or block.";
+
 const PANICS_SHOWN: usize = 3;
 
 /// The exit code of a violation.
@@ -86,6 +89,8 @@ pub(crate) struct Watch {
     pub progress: AtomicU64,
     /// Whether the run waits until the others have ended their turns.
     pub is_waiting: AtomicBool,
+    /// Whether the thread of the run has stopped for good. One of a pool may still be running.
+    pub has_stopped: AtomicBool,
     waiter: Thread,
     runner: OnceLock<ThreadId>,
     has_ended: AtomicBool,
@@ -110,6 +115,7 @@ impl Watch {
         Self {
             progress: AtomicU64::new(0),
             is_waiting: AtomicBool::new(false),
+            has_stopped: AtomicBool::new(false),
             waiter: thread::current(),
             runner: OnceLock::new(),
             has_ended: AtomicBool::new(false),
@@ -160,6 +166,9 @@ impl Watch {
             print(format!("It had {panic}"));
         }
         print("The process cannot go on, so this run is not shrunk.".to_owned());
+        if sandbox.is_service {
+            print(TRACED.to_owned());
+        }
         print((sandbox.last_words)());
 
         let backtrace = activity.and_then(|_| wait_for(&self.backtrace));
@@ -280,9 +289,16 @@ impl fmt::Display for Subject<'_> {
 
 impl Run<'_> {
     /// Stops the thread of the run for good, and has the waiting thread report why. It may be
-    /// called in a signal handler, so it allocates only when the activity is noted.
+    /// called in a signal handler, so it allocates only when the activity is noted. If the running
+    /// thread crashes after the end of its node's process, only that thread stops.
     pub(crate) fn stop(&self, fatality: Fatality) -> ! {
+        // After one thread has called `exit`, Rust would block each other that ends the process.
+        if !matches!(fatality, Fatality::Stated(_)) {
+            overrides::threads::exit_if_process_has_ended();
+        }
+
         let Self { turns, watch, .. } = self;
+        watch.has_stopped.store(!overrides::threads::is_pool_thread(), Ordering::SeqCst);
         let turn = turns.unfinished();
         let at = turn.map_or(Instant::ZERO, |turn| turns.clock_of(turn.node).1);
 

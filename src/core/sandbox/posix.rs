@@ -14,9 +14,11 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
+pub use crate::overrides::has_stop_handler;
 #[cfg(target_os = "linux")]
 pub use crate::overrides::owned_descriptor;
 pub use crate::overrides::threads::{Thread, is_pool_thread, on_run_thread, suspend};
+pub use crate::real_files::{exists_on_real_disk, is_folder_of_test};
 use crate::{Escape, in_turn, on_run};
 
 /// A file descriptor.
@@ -74,6 +76,12 @@ pub struct Received {
 /// their calls, and have their errors.
 #[expect(missing_docs, clippy::missing_errors_doc, reason = "each has a manual page")]
 pub trait Posix {
+    fn host_name(&self) -> String;
+    /// Whether the process has ended, so that nothing which its code does counts.
+    fn has_ended(&self) -> bool;
+    /// Takes a line of the Antithesis SDK.
+    fn report_assertion(&self, line: &[u8]);
+
     /// While the runtime is being built, a new descriptor for its epoll or its eventfd.
     fn open_for_runtime(&self) -> Option<Fd>;
     fn epoll_ctl(&self, fd: Fd, registration: Option<(u32, u64)>) -> Result<()>;
@@ -161,6 +169,11 @@ pub fn new_runtime_descriptor() -> Fd {
 pub fn refuse(escape: Escape) -> io::Error {
     in_turn(|run| run.refuses(escape));
     ErrorKind::Unsupported.into()
+}
+
+/// Makes the run an error because of this escape, even if the run is discarded.
+pub fn forbid(escape: Escape) {
+    on_run(|run| run.forbid(escape));
 }
 
 /// Lets the clocks of a process that has ended or failed skip a wait, so that its code sees the

@@ -3,9 +3,10 @@
 //! A node that looks for its log on the real disk finds none, and so never tests its recovery. One
 //! that also writes it there survives every crash, because no fault reaches that file.
 
+use std::collections::BTreeSet;
 use std::ffi::c_int;
 use std::path::{self, Component, Path, PathBuf};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Mutex, PoisonError};
 use std::{env, fs, thread};
 
 use crate::{Escape, Run};
@@ -14,12 +15,62 @@ use crate::{Escape, Run};
 const SYSTEM_FOLDERS: [&str; 8] =
     ["/dev", "/etc", "/lib", "/lib64", "/nix", "/proc", "/sys", "/usr"];
 
+/// Any code may write to it.
+pub(crate) const NULL_DEVICE: &str = "/dev/null";
+
 /// These files reveal the number of processors, or lead to a container's share of them.
 const HIDDEN_FILES: [&str; 2] = ["/proc/cpuinfo", "/proc/self/cgroup"];
 
 /// A backtrace reads the symbols of the test program, and looks for more beside it.
 static PROGRAM_FOLDER: LazyLock<Option<PathBuf>> =
     LazyLock::new(|| Some(env::current_exe().ok()?.parent()?.to_owned()));
+
+/// The folders that code outside the runs has created, and has not removed.
+static CREATED_FOLDERS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+
+/// The real files and folders that the nodes of a run may read, besides those of the system.
+pub(crate) struct Fixtures<'a> {
+    named: &'a [PathBuf],
+    /// Their absolute paths, and the folder of the program.
+    roots: Vec<PathBuf>,
+}
+
+impl<'a> Fixtures<'a> {
+    pub fn new(named: &'a [PathBuf]) -> Self {
+        let as_named = named.iter().map(|fixture| normalized(fixture));
+        // The path of an open directory has its symbolic links resolved.
+        let resolved = named.iter().filter_map(|fixture| fixture.canonicalize().ok());
+        Self { named, roots: as_named.chain(resolved).chain(PROGRAM_FOLDER.clone()).collect() }
+    }
+
+    /// Whether an absolute path is within one of them, or beside the program.
+    fn contain(&self, path: &Path) -> bool {
+        self.roots.iter().any(|root| path.starts_with(root))
+    }
+}
+
+/// Notes that code outside the runs is about to create a real folder, or to remove it.
+pub(crate) fn note_folder(path: &Path, exists: bool) {
+    if path.is_absolute() {
+        let mut folders = CREATED_FOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
+        _ = if exists { folders.insert(path.to_owned()) } else { folders.remove(path) };
+    }
+}
+
+/// Whether the test program has created this real folder, as it does a temporary one.
+#[must_use]
+pub fn is_folder_of_test(path: &Path) -> bool {
+    if !crate::is_available() {
+        return path.is_dir();
+    }
+    CREATED_FOLDERS.lock().unwrap_or_else(PoisonError::into_inner).contains(path)
+}
+
+/// Whether the real machine has this path.
+#[must_use]
+pub fn exists_on_real_disk(path: &Path) -> bool {
+    crate::on_run(|run| run.turns.suspended(|| path.exists())).unwrap_or_else(|| path.exists())
+}
 
 /// The kinds of access to a real file, by one call or by all calls of a run.
 #[derive(Clone, Copy, Default)]
@@ -82,19 +133,19 @@ pub(crate) fn may_read(run: &Run<'_>, directory: c_int, path: &Path) -> bool {
         return false;
     }
 
-    if is_of_system(&absolute)
-        || is_code(&absolute)
-        || run.turns.suspended(|| is_fixture(&absolute, run.fixtures))
-    {
-        return true;
-    }
-    !run.refuses(Escape::FileLookup(path.to_owned()))
+    is_visible(run, directory, path) || !run.refuses(Escape::FileLookup(path.to_owned()))
+}
+
+/// Whether a real path, which starts at the open `directory`, is of the system or of a fixture.
+pub(crate) fn is_visible(run: &Run<'_>, directory: c_int, path: &Path) -> bool {
+    let absolute = absolute_path(directory, path);
+    is_of_system(&absolute) || is_code(&absolute) || run.fixtures.contain(&absolute)
 }
 
 /// Whether a node with a simulated disk means the real file by this path. A fixture may contain
 /// the working directory, so there it means only the files that exist, and never that directory.
 pub(crate) fn is_real(run: &Run<'_>, path: &Path) -> bool {
-    if path.is_relative() && run.fixtures.is_empty() {
+    if path.is_relative() && run.fixtures.named.is_empty() {
         return false;
     }
 
@@ -106,7 +157,7 @@ pub(crate) fn is_real(run: &Run<'_>, path: &Path) -> bool {
     let is_beside_program = || PROGRAM_FOLDER.as_ref().is_some_and(|at| absolute.starts_with(at));
     run.turns.suspended(|| {
         (path.is_absolute() && (is_of_system(&absolute) || is_beside_program()))
-            || ((is_code(&absolute) || is_fixture(&absolute, run.fixtures)) && absolute.exists())
+            || ((is_code(&absolute) || run.fixtures.contain(&absolute)) && absolute.exists())
     })
 }
 
@@ -125,17 +176,12 @@ fn is_code(path: &Path) -> bool {
     name.split('.').skip(1).any(|part| ["so", "dwo", "dwp", "debug"].contains(&part))
 }
 
-/// Whether an absolute path is within one of the `fixtures`, or beside the program.
-fn is_fixture(path: &Path, fixtures: &[PathBuf]) -> bool {
-    let as_named = fixtures.iter().map(|fixture| normalized(fixture));
-    // The path of an open directory has its symbolic links resolved.
-    let resolved = fixtures.iter().filter_map(|fixture| fixture.canonicalize().ok());
-    as_named.chain(resolved).chain(PROGRAM_FOLDER.clone()).any(|root| path.starts_with(root))
-}
-
 /// The absolute form of a path that starts at the open `directory`.
 fn absolute_path(directory: c_int, path: &Path) -> PathBuf {
-    // `AT_FDCWD` has no such link, so the path then stays relative to the working directory.
+    // `AT_FDCWD` is negative.
+    if directory < 0 {
+        return normalized(path);
+    }
     let base = fs::read_link(format!("/proc/self/fd/{directory}")).unwrap_or_default();
     normalized(&base.join(path))
 }

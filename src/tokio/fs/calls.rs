@@ -3,8 +3,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind};
-use std::path::{Component, Path};
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use elara_base::node::context::Disk;
@@ -12,12 +11,9 @@ use elara_base::node::disk::{DiskResult, OpenMode};
 use elara_base::node::inodes::DiskTarget;
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
-use elara_sandbox::posix::{Entry, Status, os_error};
+use elara_sandbox::posix::{Entry, Status};
 
 use crate::process::{JobError, JobResult, Process};
-
-/// The longest name of a file, in bytes.
-const NAME_BYTES_MAX: usize = 255;
 
 /// The permissions that a new file or directory does not get.
 const UMASK: u32 = 0o022;
@@ -136,7 +132,11 @@ pub(crate) fn link(disk: &mut Disk<'_>, from: &str, to: &str) -> JobResult<()> {
 }
 
 /// The entries of a directory, sorted by the hashes of their names as on ext4.
-pub(crate) fn list(disk: &mut Disk<'_>, directory: &str) -> JobResult<Vec<Entry>> {
+pub(crate) fn list(
+    process: &Process,
+    disk: &mut Disk<'_>,
+    directory: &str,
+) -> JobResult<Vec<Entry>> {
     let mut names = disk.list(directory)?;
     names.sort_by_key(Digest::of);
 
@@ -144,7 +144,11 @@ pub(crate) fn list(disk: &mut Disk<'_>, directory: &str) -> JobResult<Vec<Entry>
     for name in names {
         let found = disk.metadata(DiskTarget::Path(&joined(directory, &name)))?;
         let inode = visible_inode(found.inode);
-        entries.push(Entry { name, inode, is_directory: found.is_directory });
+        let name = match directory {
+            "" => process.paths().listed_name(&name).map(String::from),
+            _ => Some(name),
+        };
+        entries.extend(name.map(|name| Entry { name, inode, is_directory: found.is_directory }));
     }
     Ok(entries)
 }
@@ -161,31 +165,4 @@ pub(super) fn is_directory(disk: &mut Disk<'_>, path: &str) -> DiskResult<bool> 
 /// Fails the job with the error `otherwise`, unless `condition` holds.
 pub(super) const fn require(condition: bool, otherwise: ErrorKind) -> JobResult<()> {
     if condition { Ok(()) } else { Err(JobError::Other(otherwise)) }
-}
-
-/// Normalises a path for the simulated disk: relative to the root, without `.` and `..`. The real
-/// working directory stands for that root too.
-pub(crate) fn on_disk(path: impl AsRef<Path>) -> io::Result<String> {
-    let mut path = path.as_ref();
-    if path.as_os_str().is_empty() {
-        return Err(os_error(ErrorKind::NotFound));
-    }
-    if path.is_absolute()
-        && let Ok(working_directory) = std::env::current_dir()
-    {
-        path = path.strip_prefix(working_directory).unwrap_or(path);
-    }
-
-    let mut names = Vec::new();
-    for component in path.components() {
-        match component {
-            Component::Normal(name) => {
-                let name = name.to_str().filter(|name| name.len() <= NAME_BYTES_MAX);
-                names.push(name.ok_or_else(|| os_error(ErrorKind::InvalidFilename))?);
-            }
-            Component::ParentDir => _ = names.pop(),
-            Component::Prefix(_) | Component::RootDir | Component::CurDir => {}
-        }
-    }
-    Ok(names.join("/"))
 }

@@ -9,7 +9,7 @@ use elara_base::node::context::Disk;
 use elara_base::node::inodes::DiskTarget;
 
 use super::File;
-use super::calls::{self, on_disk};
+use super::calls;
 use crate::handle::Either;
 use crate::process::{JobError, Process};
 
@@ -65,7 +65,7 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     let Some(process) = Process::current() else {
         return Ok(Metadata::of_real(&tokio::fs::metadata(path).await?));
     };
-    let path = on_disk(path)?;
+    let path = process.locate(path)?;
     process.submit(move |disk| Metadata::on_disk(disk, DiskTarget::Path(&path))).await
 }
 
@@ -110,8 +110,10 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     let path = path.as_ref().to_owned();
     let mut entries = Vec::new();
     if let Some(process) = Process::current() {
-        let directory = on_disk(&path)?;
-        let listed = process.submit(move |disk| calls::list(disk, &directory)).await?;
+        let directory = process.locate(&path)?;
+        let listed = std::sync::Arc::clone(&process)
+            .submit(move |disk| calls::list(&process, disk, &directory))
+            .await?;
         entries.extend(listed.iter().map(|entry| DirEntry(path.join(&entry.name))));
     } else {
         let mut real = tokio::fs::read_dir(path).await?;

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
-use super::calls::{on_disk, require};
+use super::calls::require;
 use super::open_file::Access;
 use super::simulated::SimulatedFile;
 use crate::handle::{Either, either};
@@ -97,7 +97,8 @@ impl OpenOptions {
         if let Some(process) = Process::current()
             && !self.has_others
         {
-            let file = SimulatedFile::open(process, on_disk(path)?, self.clone()).await?;
+            let path = process.locate(path)?;
+            let file = SimulatedFile::open(process, path, self.clone()).await?;
             return Ok(File(Either::Simulated(file)));
         }
         Ok(File(Either::Real(self.real.open(path).await?)))

@@ -8,11 +8,12 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::path::Path;
 use std::sync::Arc;
 
-pub use tokio::fs::{DirEntry, ReadDir, read_dir};
+pub use tokio::fs::{DirEntry, ReadDir};
 
 use super::simulated::SimulatedFile;
 use super::{File, OpenOptions};
 use crate::handle::Either;
+use crate::portable::own_call;
 use crate::process::Process;
 
 /// As [`tokio::fs::metadata`].
@@ -20,7 +21,12 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     let Some(process) = Process::current() else { return tokio::fs::metadata(path).await };
     // The call takes no time on the disk, so an empty job gives it its place among the others.
     process.submit(|_| Ok(())).await?;
-    std::fs::metadata(path)
+    own_call(async { std::fs::metadata(path) }).await
+}
+
+/// As [`tokio::fs::read_dir`].
+pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
+    own_call(tokio::fs::read_dir(path)).await
 }
 
 impl OpenOptions {

@@ -84,7 +84,11 @@ pub(super) fn insert_at(fd: Fd, object: Object) {
 }
 
 pub(super) fn get(fd: Fd) -> Result<Object> {
-    Ok(process().table().entry(fd)?.object.clone())
+    let process = process();
+    if process.has_exited() {
+        process.stop_thread();
+    }
+    Ok(process.table().entry(fd)?.object.clone())
 }
 
 /// A descriptor of another process is ignored. It may be the old value of a static.

@@ -1,8 +1,6 @@
-//! The threads of tokio's pool in a node: their locks, their panics, their order and their end.
+//! The threads of tokio's pool in a node: their locks, their panics and their order.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 
 use elara::run::RunVerdict;
@@ -166,43 +164,6 @@ fn a_lock_that_runs_share_changes_no_digest() {
             scope.spawn(|| (0..5).for_each(|_| assert_eq!(run(&cluster, 1).digest, alone.digest)));
         }
     });
-}
-
-#[test]
-fn a_crash_ends_the_threads_and_their_writes_have_no_effect() {
-    struct Counted(Arc<AtomicU32>);
-    impl Drop for Counted {
-        fn drop(&mut self) {
-            self.0.fetch_sub(1, Ordering::Relaxed);
-        }
-    }
-    thread_local!(static OF_THREAD: RefCell<Option<Counted>> = const { RefCell::new(None) });
-
-    for skips_destructors in [false, true] {
-        let alive = Arc::new(AtomicU32::new(0));
-        let counter = Arc::clone(&alive);
-        let cluster = service(async move |_| {
-            assert!(!std::fs::exists("late")?);
-            counter.fetch_add(1, Ordering::Relaxed);
-            let counted = Counted(Arc::clone(&counter));
-            spawn_blocking(move || {
-                OF_THREAD.set(Some(counted));
-                std::thread::sleep(3_600 * SECOND);
-                std::fs::write("late", "").unwrap();
-            });
-            Ok(())
-        });
-        let cluster = cluster.script("script", async |sim| {
-            sleep(SECOND).await;
-            sim.crash("n1").await.heal().await;
-            sleep(SECOND).await;
-            Ok(())
-        });
-
-        let cluster = if skips_destructors { cluster.skip_destructors() } else { cluster };
-        cluster.expect_ok(1..=3);
-        assert_eq!(alive.load(Ordering::Relaxed), 0);
-    }
 }
 
 #[test]

@@ -3,11 +3,11 @@
 use std::cell::Cell;
 
 use elara_tokio::claims::cover;
-use elara_tokio::{Cluster, Fault, Reply, Value, service};
+use elara_tokio::{Cluster, Fault, Reply, Value};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
-use crate::common::{MILLISECOND, expect_failure, expect_violation, failure_of, run};
+use crate::common::{MILLISECOND, expect_failure, expect_violation, failure_of, run, service};
 
 /// A register whose handlers wait in the middle. If it `is_careless`, the value is out of its cell
 /// during that wait. Only n1 has the register: other nodes wait too, and then refuse.

@@ -5,10 +5,31 @@ use std::time::Duration;
 
 use elara::run::{RunOptions, RunReport, run_on};
 use elara_explore::testing::{CaseRole, ShrinkBudget, check_case};
-use elara_tokio::{Cluster, Result, ScriptContext, service};
+use elara_tokio::{Cluster, HostContext, Result, ScriptContext};
 
 pub const MILLISECOND: Duration = Duration::from_millis(1);
 pub const SECOND: Duration = Duration::from_secs(1);
+
+/// Begins a test that also runs on other platforms. On Linux it is not declared as portable, so it
+/// takes the paths that most services take.
+pub fn service<S: 'static>(
+    start: impl AsyncFn(HostContext) -> Result<S> + Send + Sync + 'static,
+) -> Cluster<S> {
+    let cluster = elara_tokio::service(start);
+    if elara_sandbox::is_available() { cluster } else { cluster.portable() }
+}
+
+/// Starts a service, cuts its power, and starts it again.
+pub fn restarted<T: 'static>(
+    start: impl AsyncFn() -> Result<T> + Send + Sync + 'static,
+) -> Cluster<T> {
+    service(async move |_| start().await).nodes(1).script("script", async |sim| {
+        tokio::time::sleep(SECOND / 10).await;
+        sim.cut_power("n1").await.heal().await;
+        tokio::time::sleep(SECOND / 10).await;
+        Ok(())
+    })
+}
 
 /// A script beside one idle node.
 pub fn scripted(script: impl AsyncFn(ScriptContext) -> Result + Send + Sync + 'static) -> Cluster {

@@ -6,13 +6,13 @@ use elara::run::{RunOptions, run_on};
 use elara_base::trace::Fact;
 use elara_tokio::fs::{self, File};
 use elara_tokio::net::{TcpListener, TcpStream, UdpSocket};
-use elara_tokio::{Cluster, Result, Value, claims, service};
+use elara_tokio::{Cluster, Result, Value, claims};
 use expect_test::expect;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::common::{MILLISECOND, SECOND, expect_violation, run, scripted};
+use crate::common::{MILLISECOND, SECOND, expect_violation, run, scripted, service};
 
 async fn echo() -> Result {
     let listener = TcpListener::bind("[::]:7").await?;

@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use elara_tokio::fs::{self, File};
 use elara_tokio::task::spawn_blocking;
-use elara_tokio::{Cluster, Result, service};
+use elara_tokio::{Cluster, Result};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{Mutex, Notify, mpsc};
 use tokio::task::{consume_budget, spawn_local};
 use tokio::time::timeout;
 
-use crate::common::{SECOND, failure_of};
+use crate::common::{SECOND, failure_of, service};
 
 /// As many as a property test has.
 const SEEDS: u64 = 256;

@@ -5,7 +5,7 @@ use std::io;
 use elara::run::{RunOptions, run_on};
 use elara_explanation::Explanation;
 use elara_tokio::net::{TcpListener, TcpStream, UdpSocket};
-use elara_tokio::{Cluster, HostContext, Reply, Result, Value, service};
+use elara_tokio::{Cluster, HostContext, Reply, Result, Value};
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, any};
 use proptest::proptest;
@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::sleep;
 
 use crate::common::{
-    MILLISECOND, SECOND, expect_failure, expect_violation, run, violation_message,
+    MILLISECOND, SECOND, expect_failure, expect_violation, run, service, violation_message,
 };
 
 const ONE_INCREMENT: &str = r#"workload.script=[

@@ -2,11 +2,11 @@
 
 use elara::run::{RunOptions, RunVerdict, run_on};
 use elara_tokio::net::UdpSocket;
-use elara_tokio::{Cluster, NodeId, Result, ScriptContext, Value, fs, service};
+use elara_tokio::{Cluster, NodeId, Result, ScriptContext, Value, fs};
 use proptest::prelude::*;
 use tokio::time::{sleep, timeout};
 
-use crate::common::{MILLISECOND, SECOND, expect_failure, expect_violation, run};
+use crate::common::{MILLISECOND, SECOND, expect_failure, expect_violation, run, service};
 
 /// Nodes that echo datagrams. Each returns whether it has found the unsynced file of an earlier
 /// start.

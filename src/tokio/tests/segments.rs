@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 
 use elara::run::RunReport;
 use elara_tokio::net::{TcpListener, TcpStream};
-use elara_tokio::{Cluster, Result, service};
+use elara_tokio::{Cluster, Result};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::common::run;
+use crate::common::{run, service};
 
 fn message(size: usize) -> Vec<u8> {
     (0..size).map(|index| (index % 251) as u8).collect()

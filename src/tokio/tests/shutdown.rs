@@ -2,10 +2,10 @@
 
 use elara::run::RunReport;
 use elara_tokio::signal::ctrl_c;
-use elara_tokio::{Cluster, HostContext, Result, claims, service};
+use elara_tokio::{Cluster, HostContext, Result, claims};
 use tokio::time::sleep;
 
-use crate::common::{MILLISECOND, SECOND, expect_failure, run};
+use crate::common::{MILLISECOND, SECOND, expect_failure, run, service};
 
 const STOP: &str = r#"{"at": "1s", "stop": "n1", "grace": "2s"}"#;
 
@@ -121,13 +121,82 @@ fn a_paused_process_gets_the_signal_when_it_resumes() {
 }
 
 #[test]
-fn a_service_that_listens_only_to_tokio_is_told_that_its_shutdown_is_not_tested() {
+fn a_service_that_does_not_listen_is_told_that_its_shutdown_is_not_tested() {
     let omits_shutdown = |cluster: &Cluster| {
         let sentences = run(cluster, 1).exposure.not_tested(&[]);
         sentences.iter().any(|sentence| sentence.starts_with("shutdown code: each `stop`"))
     };
     assert!(!omits_shutdown(&stopped(async |_| Ok(ctrl_c().await?))));
-    if cfg!(all(target_os = "linux", target_env = "gnu")) {
-        assert!(omits_shutdown(&stopped(async |_| Ok(tokio::signal::ctrl_c().await?))));
+    assert!(omits_shutdown(&stopped(async |_| Ok(()))));
+}
+
+/// tokio's handler belongs to the whole program, so this runs in one of its own.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[test]
+fn a_service_that_listens_to_tokio_runs_until_a_fault_stops_it() {
+    let test = || {
+        let listener = || stopped(async |_| Ok(tokio::signal::ctrl_c().await?));
+        listener().set("faults=[]").expect_ok(1..=1);
+        listener().expect_ok(7..=7);
+    };
+    let errors = support::failure_alone(test, &[]);
+    assert!(errors.contains("with seed 7, a fault stops a node gracefully"), "{errors}");
+    assert!(errors.contains("use `.traced()`"), "{errors}");
+}
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[test]
+fn nor_does_it_pass_if_the_test_has_installed_that_handler() {
+    use tokio::signal::unix::{SignalKind, signal};
+
+    let test = || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+        runtime.block_on(async { drop(signal(SignalKind::terminate())) });
+        stopped(async |_| Ok(signal(SignalKind::terminate())?.recv().await.unwrap_or(())))
+            .expect_ok(1..=1);
+    };
+    let errors = support::failure_alone(test, &[]);
+    assert!(errors.contains("a fault stops a node gracefully"), "{errors}");
+}
+
+#[test]
+fn an_error_after_the_signal_fails_the_test() {
+    let cluster = stopped(async |_| {
+        ctrl_c().await?;
+        Ok(elara_tokio::fs::rename("no-such-file", "checkpoint").await?)
+    });
+    expect_failure(&cluster, &["the program of n1 ended"]);
+}
+
+/// Each of two tasks holds something that saves a file once the task is dropped.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[test]
+fn the_tasks_are_dropped_first_so_destructors_write_and_workers_end() {
+    use std::io::Write;
+
+    let cluster = stopped(async |_| {
+        if std::fs::exists("log")? {
+            assert_eq!([std::fs::read("log")?, std::fs::read("worker")?], [b"saved"; 2]);
+            claims::cover("restarted");
+            return Ok(());
+        }
+
+        let mut writer = std::io::BufWriter::new(std::fs::File::create("log")?);
+        writer.write_all(b"saved")?;
+        let (sender, mut receiver) = tokio::sync::mpsc::channel::<()>(1);
+        tokio::task::spawn_blocking(move || {
+            while receiver.blocking_recv().is_some() {}
+            std::fs::write("worker", "saved")
+        });
+        tokio::spawn(async move {
+            let _held = (writer, sender);
+            std::future::pending::<()>().await;
+        });
+        Ok(ctrl_c().await?)
+    });
+    let cluster = cluster.set(r#"faults=[{"at": "1s", "stop": "n1", "restart": "1s"}]"#);
+    for seed in 1..=5 {
+        let run = run(&cluster, seed);
+        assert!(!run.fails() && run.coverage.contains_key("restarted"), "{run}");
     }
 }

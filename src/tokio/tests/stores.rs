@@ -8,7 +8,7 @@ use elara::run::{RunOptions, run_on};
 use elara_base::trace::index::TraceIndex;
 use elara_base::trace::{Fact, FaultKind};
 use elara_tokio::net::{TcpListener, TcpStream};
-use elara_tokio::{Cluster, Fault, HostContext, NodeId, Remote, Result, Value, service};
+use elara_tokio::{Cluster, Fault, HostContext, NodeId, Remote, Result, Value};
 use expect_test::expect;
 use proptest::prelude::{ProptestConfig, any};
 use proptest::proptest;
@@ -16,7 +16,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::common::{
-    MILLISECOND, SECOND, expect_failure, expect_violation, failure_of, run, violation_message,
+    MILLISECOND, SECOND, expect_failure, expect_violation, failure_of, run, service,
+    violation_message,
 };
 
 type List = RefCell<Vec<u64>>;

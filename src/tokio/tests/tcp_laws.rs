@@ -7,11 +7,11 @@ use elara::run::{RunOptions, RunVerdict, run_on};
 use elara_explore::shrink::{ShrinkOptions, shrink};
 use elara_tokio::fs::{self, File};
 use elara_tokio::net::{TcpListener, TcpStream};
-use elara_tokio::{Cluster, Result, ScriptContext, claims, service};
+use elara_tokio::{Cluster, Result, ScriptContext, claims};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::common::{MILLISECOND, SECOND, run};
+use crate::common::{MILLISECOND, SECOND, run, service};
 
 /// More than the receiver's window.
 const LARGE: usize = 300_000;

@@ -161,7 +161,7 @@ fn the_temporary_folder_and_the_working_directory_are_on_the_simulated_disk() {
         std::fs::write(std::env::temp_dir().join("elara-scratch"), "")?;
         std::fs::write(std::env::current_dir()?.join("elara-log"), "x")?;
         assert_eq!(std::fs::read("elara-log")?, b"x");
-        assert!(std::fs::exists("/elara-log")? && !std::fs::exists("Cargo.toml")?);
+        assert!(!std::fs::exists("/elara-log")? && !std::fs::exists("Cargo.toml")?);
         Ok(())
     });
     cluster.expect_ok(1..=1);

@@ -6,11 +6,11 @@ use std::future::pending;
 
 use elara::run::{RunOptions, RunVerdict, run_on};
 use elara_proptest::cases;
-use elara_tokio::{Cluster, Fault, HostContext, NodeId, Reply, Value, claims, service, workload};
+use elara_tokio::{Cluster, Fault, HostContext, NodeId, Reply, Value, claims, workload};
 use proptest::test_runner::{Config, TestError, TestRunner};
 use tokio::time::sleep;
 
-use crate::common::{SECOND, expect_failure, expect_violation, failure_of, run, scripted};
+use crate::common::{SECOND, expect_failure, expect_violation, failure_of, run, scripted, service};
 
 /// One register in memory, without faults. `start` runs first, and each read goes through `answer`.
 fn register(

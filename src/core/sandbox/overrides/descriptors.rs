@@ -7,10 +7,13 @@ use std::time::Duration;
 
 use libc::{c_int, c_long, c_uint, c_void, epoll_event, iovec, pollfd};
 
+use super::machine::ASSERTIONS;
+use super::seccomp::{execute, with_errno};
 use super::{fail_with_errno, fill, is_in_turn, posix, refuses};
+use crate::other_threads::{self, EPOLL, Waker};
 use crate::posix::errors::number_of;
 use crate::posix::{DESCRIPTORS, Fd, Posix, refuse};
-use crate::{Escape, in_turn};
+use crate::{Escape, in_turn, on_run};
 
 overrides! {
     extern "C";
@@ -27,17 +30,21 @@ overrides! {
     fn read(fd: c_int, bytes: *mut u8, count: usize) -> isize {
         // SAFETY: the caller provides room for `count` bytes.
         unsafe {
-            if is_random_device(fd) {
+            // Source: Linux's Documentation/admin-guide/devices.txt.
+            let random_devices = [libc::makedev(1, 8), libc::makedev(1, 9)];
+            if is_simulated(fd) || !is_in_turn() {
+                serve_read(fd, |posix| posix.read(fd, room(bytes, count), None))
+            } else if is_device(fd, &random_devices) {
                 fill(bytes, count).map(|()| count as isize)
             } else {
-                serve(fd, |posix| posix.read(fd, room(bytes, count), None))
+                deny_stream(fd)
             }
         }
     }
 
     fn readv(fd: c_int, parts: *const iovec, count: c_int) -> isize {
         // SAFETY: the caller provides `count` buffers.
-        serve(fd, |posix| unsafe {
+        serve_read(fd, |posix| unsafe {
             scatter(parts, count as usize, |buffer| posix.read(fd, buffer, None))
         })
     }
@@ -45,13 +52,21 @@ overrides! {
     fn write(fd: c_int, bytes: *const u8, count: usize) -> isize {
         if fd >= DESCRIPTORS.end {
             // Outside a node there is nothing to wake, and tokio would panic at an error.
-            if let Some(posix) = posix() {
-                posix.unpark(fd);
+            match posix() {
+                // SAFETY: the caller provides `count` bytes.
+                Some(posix) if fd == ASSERTIONS => {
+                    posix.report_assertion(unsafe { items(bytes, count) });
+                }
+                Some(posix) => posix.unpark(fd),
+                None => {}
             }
             return count as isize;
         }
         // SAFETY: the caller provides `count` bytes.
-        serve(fd, |posix| posix.write(fd, &[unsafe { items(bytes, count) }], None))
+        unsafe {
+            serve(fd, |posix| posix.write(fd, &[items(bytes, count)], None))
+                .or_else(|| wake_real_runtime(fd, bytes, count))
+        }
     }
 
     fn writev(fd: c_int, parts: *const iovec, count: c_int) -> isize {
@@ -122,6 +137,12 @@ overrides! {
     }
 
     fn epoll_wait(epoll: c_int, events: *mut epoll_event, count: c_int, millis: c_int) -> c_int {
+        if !is_simulated(epoll) && millis != 0 && on_run(|_| ()).is_none() {
+            let arguments = [epoll.into(), events as c_long, count.into(), millis.into()];
+            // SAFETY: without a mask of signals, this is the caller's call.
+            let wait = || unsafe { execute(libc::SYS_epoll_pwait, &arguments) };
+            return with_errno(other_threads::waiting(EPOLL, 0, wait)) as c_int;
+        }
         serve(epoll, |posix| {
             // SAFETY: the caller provides room for `count` events.
             let room = unsafe { room(events, count as usize) };
@@ -235,19 +256,68 @@ pub(super) fn serve<T: Returned, C: TryFrom<i64>>(
     is_simulated(fd).then(|| returned(posix().map_or_else(outside, call)))
 }
 
-/// Whether a user's code has opened /dev/random or /dev/urandom as this descriptor.
-fn is_random_device(fd: Fd) -> bool {
+/// Like [`serve`], for a call whose result tells about a file or a socket. Code that only looks at a
+/// node, such as an invariant, must not take its error for an answer.
+pub(super) fn serve_read<T: Returned, C: TryFrom<i64>>(
+    fd: Fd,
+    call: impl FnOnce(&dyn Posix) -> io::Result<T>,
+) -> Option<C> {
+    refuse_look_at(fd);
+    serve(fd, call)
+}
+
+/// Fails confined code that looks at a simulated descriptor, and has none of its own.
+pub(super) fn refuse_look_at(fd: Fd) {
+    if is_simulated(fd) && posix().is_none() {
+        in_turn(|run| run.is_confined() && run.refuses(Escape::ForeignDescriptor));
+    }
+}
+
+/// The type and the device number of a real descriptor.
+fn type_of(fd: Fd) -> Option<(libc::mode_t, libc::dev_t)> {
     let mut found = MaybeUninit::<libc::stat64>::uninit();
     // SAFETY: there is room for the result, and a call that succeeds has written it.
-    let found = unsafe {
-        if is_simulated(fd) || !is_in_turn() || libc::fstat64(fd, found.as_mut_ptr()) != 0 {
-            return false;
-        }
-        found.assume_init()
-    };
-    // Source: Linux's Documentation/admin-guide/devices.txt.
-    let devices = [libc::makedev(1, 8), libc::makedev(1, 9)];
-    found.st_mode & libc::S_IFMT == libc::S_IFCHR && devices.contains(&found.st_rdev)
+    unsafe {
+        let is_open = execute(libc::SYS_fstat, &[fd.into(), found.as_mut_ptr() as c_long]) == 0;
+        is_open.then(|| found.assume_init()).map(|it| (it.st_mode & libc::S_IFMT, it.st_rdev))
+    }
+}
+
+/// Whether a real descriptor is that of one of these character devices.
+pub(super) fn is_device(fd: Fd, devices: &[libc::dev_t]) -> bool {
+    matches!(type_of(fd), Some((libc::S_IFCHR, device)) if devices.contains(&device))
+}
+
+/// Notes a write to a real eventfd, which gives work to a runtime outside the runs. Confined code
+/// fails for that. Its write still goes ahead, or else that runtime would never wake again.
+///
+/// # Safety
+/// `bytes` must point to `count` bytes.
+unsafe fn wake_real_runtime(fd: Fd, bytes: *const u8, count: usize) -> Option<isize> {
+    // An eventfd takes one 64-bit number, and has no type.
+    let is_for_node = count == size_of::<u64>()
+        && in_turn(|run| run.is_confined()).unwrap_or_else(other_threads::works_for_node)
+        && matches!(type_of(fd), Some((0, _)))
+        && refuses(Escape::OutsideThread);
+
+    is_for_node.then(|| {
+        other_threads::note_wake(EPOLL, Waker::Node);
+        // SAFETY: this is the caller's call.
+        let result = unsafe { execute(libc::SYS_write, &[fd.into(), bytes as _, count as _]) };
+        with_errno(result) as isize
+    })
+}
+
+/// Fails confined code that reads standard input, or a real pipe or socket, and so may wait for
+/// something outside its run.
+fn deny_stream(fd: Fd) -> Option<isize> {
+    let is_denied = in_turn(|run| {
+        let is_stream = || matches!(type_of(fd), Some((libc::S_IFIFO | libc::S_IFSOCK, _)));
+        run.is_confined()
+            && (fd == libc::STDIN_FILENO || is_stream())
+            && run.refuses(Escape::RealDescriptor)
+    });
+    is_denied?.then(|| fail_with_errno(libc::EPERM) as isize)
 }
 
 /// Fails the node, because it has made this call.

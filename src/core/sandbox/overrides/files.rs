@@ -10,11 +10,14 @@ use std::{mem, ptr, vec};
 
 use libc::{AT_FDCWD, c_char, c_int, c_long, c_uint, c_void, dirent64, timespec};
 
-use super::descriptors::{Returned, is_simulated, items, returned, room, serve, unserved};
+use super::descriptors::{
+    Returned, is_simulated, items, refuse_look_at, returned, room, serve, serve_read, unserved,
+};
+use super::machine::{ASSERTIONS, ASSERTIONS_PATH, open_name_file};
 use super::{fail_with_errno, is_in_turn, posix, refuses};
 use crate::posix::{Entry, Fd, Location, Posix, Status};
-use crate::real_files::{FileUse, is_real, may_read};
-use crate::{Escape, in_turn};
+use crate::real_files::{FileUse, NULL_DEVICE, is_real, may_read, note_folder};
+use crate::{Escape, in_turn, on_run};
 
 /// The size of a block, as on ext4.
 const BLOCK_BYTES: u32 = 4_096;
@@ -46,11 +49,11 @@ overrides! {
     }
 
     fn pread(fd: c_int, bytes: *mut u8, count: usize, offset: u64) -> isize {
-        serve(fd, |posix| posix.read(fd, unsafe { room(bytes, count) }, Some(offset)))
+        serve_read(fd, |posix| posix.read(fd, unsafe { room(bytes, count) }, Some(offset)))
     }
 
     fn pread64(fd: c_int, bytes: *mut u8, count: usize, offset: u64) -> isize {
-        serve(fd, |posix| posix.read(fd, unsafe { room(bytes, count) }, Some(offset)))
+        serve_read(fd, |posix| posix.read(fd, unsafe { room(bytes, count) }, Some(offset)))
     }
 
     fn pwrite(fd: c_int, bytes: *const u8, count: usize, offset: u64) -> isize {
@@ -103,19 +106,28 @@ overrides! {
         unsafe { on_path(AT_FDCWD, path, libc::O_PATH, |posix, at| posix.stat(at).map(drop)) }
     }
 
-    // The simulated disk has no symbolic links.
+    fn faccessat(directory: c_int, path: *const c_char, mode: c_int, flags: c_int) -> c_int {
+        unsafe { on_path(directory, path, libc::O_PATH, |posix, at| posix.stat(at).map(drop)) }
+    }
+
     fn readlink(path: *const c_char, target: *mut c_char, count: usize) -> isize {
-        unsafe { location(AT_FDCWD, path) }.map(|(posix, at)| {
-            returned::<(), _>(posix.stat(at).and_then(|_| Err(ErrorKind::InvalidInput.into())))
-        })
+        unsafe { read_link(AT_FDCWD, path) }
+    }
+
+    fn readlinkat(directory: c_int, path: *const c_char, to: *mut c_char, count: usize) -> isize {
+        unsafe { read_link(directory, path) }
     }
 
     fn realpath(path: *const c_char, resolved: *mut c_char) -> *mut c_char {
         let served = unsafe { location(AT_FDCWD, path) }.map(|(posix, at)| {
             pointer_or_null(posix.realpath(at).and_then(|path| unsafe { to_c(&path, resolved) }))
         });
-        // `dlsym` may find the oldest version of `realpath`, which rejects a null buffer.
-        served.or_else(|| resolved.is_null().then(|| unsafe { canonicalize_file_name(path) }))
+        served
+            .or_else(|| unsafe { deny_open(AT_FDCWD, path, libc::O_PATH) }.map(|_| ptr::null_mut()))
+            // The real call looks at each folder above the path, which the guard would refuse.
+            .or_else(|| in_turn(|run| run.turns.suspended(|| unsafe { realpath(path, resolved) })))
+            // `dlsym` may find the oldest version of `realpath`, which rejects a null buffer.
+            .or_else(|| resolved.is_null().then(|| unsafe { canonicalize_file_name(path) }))
     }
 
     fn chmod(path: *const c_char, mode: c_uint) -> c_int {
@@ -146,7 +158,10 @@ overrides! {
     }
 
     fn mkdir(path: *const c_char, mode: c_uint) -> c_int {
-        unsafe { change(AT_FDCWD, path, |posix, at| posix.mkdir(at, mode)) }
+        unsafe {
+            note_real_folder(path, true);
+            change(AT_FDCWD, path, |posix, at| posix.mkdir(at, mode))
+        }
     }
 
     fn mkdirat(directory: c_int, path: *const c_char, mode: c_uint) -> c_int {
@@ -159,29 +174,41 @@ overrides! {
     }
 
     fn rmdir(path: *const c_char) -> c_int {
-        unsafe { change(AT_FDCWD, path, |posix, at| posix.rmdir(at)) }
+        unsafe {
+            note_real_folder(path, false);
+            deny_removal(path).or_else(|| change(AT_FDCWD, path, |posix, at| posix.rmdir(at)))
+        }
     }
 
     fn unlink(path: *const c_char) -> c_int {
-        unsafe { change(AT_FDCWD, path, |posix, at| posix.unlink(at)) }
+        unsafe {
+            deny_removal(path).or_else(|| change(AT_FDCWD, path, |posix, at| posix.unlink(at)))
+        }
+    }
+
+    fn remove(path: *const c_char) -> c_int {
+        unsafe {
+            deny_removal(path).or_else(|| change(AT_FDCWD, path, |_, _| Err(unserved("remove"))))
+        }
     }
 
     fn unlinkat(directory: c_int, path: *const c_char, flags: c_int) -> c_int {
         unsafe {
-            change(directory, path, |posix, at| {
+            note_real_folder(path, false);
+            deny_removal(path).or_else(|| change(directory, path, |posix, at| {
                 if flags & libc::AT_REMOVEDIR == 0 { posix.unlink(at) } else { posix.rmdir(at) }
-            })
+            }))
         }
     }
 
     fn rename(from: *const c_char, to: *const c_char) -> c_int {
-        unsafe { on_two_paths((AT_FDCWD, from), (AT_FDCWD, to), Posix::rename) }
+        unsafe { on_rename((AT_FDCWD, from), (AT_FDCWD, to), Posix::rename) }
     }
 
     fn renameat(
         from_directory: c_int, from: *const c_char, to_directory: c_int, to: *const c_char
     ) -> c_int {
-        unsafe { on_two_paths((from_directory, from), (to_directory, to), Posix::rename) }
+        unsafe { on_rename((from_directory, from), (to_directory, to), Posix::rename) }
     }
 
     fn link(from: *const c_char, to: *const c_char) -> c_int {
@@ -201,7 +228,7 @@ overrides! {
         flags: c_uint
     ) -> c_int {
         unsafe {
-            on_two_paths((from_directory, from), (to_directory, to), |posix, from, to| match flags {
+            on_rename((from_directory, from), (to_directory, to), |posix, from, to| match flags {
                 0 => posix.rename(from, to),
                 _ => Err(ErrorKind::InvalidInput.into()),
             })
@@ -295,7 +322,7 @@ macro_rules! unserved_changes {
 }
 
 unserved_changes! {
-    chown creat creat64 lchown lutimes mkfifo mkostemp mkostemp64 mkstemp mkstemp64 remove
+    chown creat creat64 lchown lutimes mkfifo mkostemp mkostemp64 mkstemp mkstemp64
     removexattr setxattr truncate truncate64 utime utimes
 }
 
@@ -390,7 +417,7 @@ fn pointer_or_null<T>(result: io::Result<*mut T>) -> *mut T {
 }
 
 fn seek(fd: Fd, offset: i64, whence: c_int) -> Option<i64> {
-    serve(fd, |posix| match whence {
+    serve_read(fd, |posix| match whence {
         libc::SEEK_SET => posix.seek(fd, SeekFrom::Start(offset as u64)),
         libc::SEEK_CUR => posix.seek(fd, SeekFrom::Current(offset)),
         libc::SEEK_END => posix.seek(fd, SeekFrom::End(offset)),
@@ -438,7 +465,10 @@ unsafe fn stat_at(
     unsafe {
         match location(directory, path) {
             Some((posix, at)) => returned(posix.stat(at).map(|it| found.write(stat_of(&it)))),
-            None => libc::syscall(libc::SYS_newfstatat, directory, path, found, flags) as c_int,
+            None => {
+                refuse_look_at(directory);
+                libc::syscall(libc::SYS_newfstatat, directory, path, found, flags) as c_int
+            }
         }
     }
 }
@@ -460,7 +490,7 @@ unsafe fn to_c(path: &Path, to: *mut c_char) -> io::Result<*mut c_char> {
 
 /// # Safety
 /// `path` must be null, or end with a zero.
-unsafe fn path_of<'a>(path: *const c_char) -> Option<&'a Path> {
+pub(super) unsafe fn path_of<'a>(path: *const c_char) -> Option<&'a Path> {
     // SAFETY: it is not null, so it ends with a zero.
     (!path.is_null())
         .then(|| OsStr::from_bytes(unsafe { CStr::from_ptr(path) }.to_bytes()).as_ref())
@@ -521,6 +551,51 @@ unsafe fn on_two_paths(
     }
 }
 
+/// Like [`on_two_paths`], for a call that also takes the first name away.
+///
+/// # Safety
+/// Each path must be null, or end with a zero.
+unsafe fn on_rename(
+    from: (Fd, *const c_char),
+    to: (Fd, *const c_char),
+    call: impl FnOnce(&'static dyn Posix, Location<'_>, Location<'_>) -> io::Result<()>,
+) -> Option<c_int> {
+    // SAFETY: the caller says so.
+    unsafe { deny_removal(from.1).or_else(|| on_two_paths(from, to, call)) }
+}
+
+/// The simulated disk has no symbolic links.
+///
+/// # Safety
+/// `path` must be null, or end with a zero.
+unsafe fn read_link(directory: Fd, path: *const c_char) -> Option<isize> {
+    // SAFETY: the caller says so.
+    let (posix, at) = unsafe { location(directory, path) }?;
+    Some(returned::<(), _>(posix.stat(at).and_then(|_| Err(ErrorKind::InvalidInput.into()))))
+}
+
+/// Notes a folder that code outside the runs creates or removes.
+///
+/// # Safety
+/// `path` must be null, or end with a zero.
+unsafe fn note_real_folder(path: *const c_char, exists: bool) {
+    // SAFETY: the caller says so.
+    if let (Some(path), None) = (unsafe { path_of(path) }, on_run(|_| ())) {
+        note_folder(path, exists);
+    }
+}
+
+/// Fails the removal of a real file by a node that is not confined. It may still log to real files.
+///
+/// # Safety
+/// `path` must be null, or end with a zero.
+unsafe fn deny_removal(path: *const c_char) -> Option<c_int> {
+    // SAFETY: the caller says so.
+    let path = unsafe { path_of(path) }?;
+    in_turn(|run| (!run.is_confined()).then(|| run.forbid(Escape::FileRemoval(path.into()))))??;
+    Some(fail_with_errno(libc::EACCES))
+}
+
 /// Serves a change of a path on the simulated disk, and denies that of a real one.
 ///
 /// # Safety
@@ -539,7 +614,13 @@ unsafe fn change(
 /// `path` must be null, or end with a zero.
 unsafe fn open_at(directory: Fd, path: *const c_char, flags: c_int, mode: c_uint) -> Option<c_int> {
     // SAFETY: the caller says so.
+    let name = unsafe { path_of(path) }?;
+    if name.as_os_str().as_bytes() == ASSERTIONS_PATH.to_bytes() {
+        return Some(ASSERTIONS);
+    }
+    // SAFETY: the caller says so.
     unsafe { on_path(directory, path, flags, |posix, at| posix.open(at, flags, mode)) }
+        .or_else(|| open_name_file(name))
 }
 
 /// Refuses a stream of C on the simulated disk, because its reads and writes would not reach our
@@ -554,7 +635,9 @@ unsafe fn open_stream(path: *const c_char, mode: *const c_char) -> Option<*mut c
         return Some(pointer_or_null(Err(unserved("fopen"))));
     }
     let changes = !mode.starts_with(b"r") || mode.contains(&b'+');
-    if changes { deny_change().map(|_| ptr::null_mut()) } else { None }
+    let flags = if changes { libc::O_WRONLY | libc::O_APPEND } else { libc::O_RDONLY };
+    // SAFETY: the caller says so.
+    unsafe { deny_open(AT_FDCWD, path, flags) }.map(|_| ptr::null_mut())
 }
 
 /// Fails a node's call that may not open this real file; `None` if it may, or outside a node.
@@ -562,12 +645,13 @@ unsafe fn open_stream(path: *const c_char, mode: *const c_char) -> Option<*mut c
 /// # Safety
 /// `path` must be null, or end with a zero.
 unsafe fn deny_open(directory: Fd, path: *const c_char, flags: c_int) -> Option<c_int> {
-    if !is_in_turn() {
+    if !is_in_turn() && !crate::other_threads::works_for_node() {
         return None;
     }
 
+    refuse_look_at(directory);
     // SAFETY: the caller says so.
-    let path = unsafe { path_of(path) }?;
+    let path = unsafe { path_of(path) }.filter(|path| *path != Path::new(NULL_DEVICE))?;
     let file_use = FileUse {
         reads: flags & (libc::O_WRONLY | libc::O_PATH) == 0,
         looks_up: flags & libc::O_PATH != 0,

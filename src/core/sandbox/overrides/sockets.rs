@@ -8,6 +8,7 @@ use std::ptr;
 use libc::{addrinfo, c_char, c_int, c_uint, c_void, msghdr, sockaddr_in6, socklen_t};
 
 use super::descriptors::{gather, items, returned, room, scatter, serve, unserved};
+use super::seccomp::{execute, with_errno};
 use super::{fail_with_errno, posix, refuses};
 use crate::Escape;
 use crate::posix::{Fd, Posix};
@@ -24,8 +25,14 @@ overrides! {
 
     fn socketpair(domain: c_int, style: c_int, protocol: c_int, pair: *mut c_int) -> c_int {
         // The first runtime of a program makes the real pair by which tokio passes signals on.
-        let is_refused = posix().is_some_and(|posix| posix.open_for_runtime().is_none());
-        is_refused.then(|| returned::<(), _>(Err(unserved("socketpair"))))
+        posix().map(|posix| {
+            if posix.open_for_runtime().is_none() {
+                return returned::<(), _>(Err(unserved("socketpair")));
+            }
+            let arguments = [domain.into(), style.into(), protocol.into(), pair as libc::c_long];
+            // SAFETY: these are the caller's arguments.
+            with_errno(unsafe { execute(libc::SYS_socketpair, &arguments) }) as c_int
+        })
     }
 
     fn getaddrinfo(

@@ -8,20 +8,23 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use std::{io, mem, ptr};
+use std::{mem, ptr};
 
 use libc::{c_int, c_long, c_void, pthread_attr_t, pthread_t, sem_t, timespec};
 
-use super::{fail_with_errno, length_of_wait, posix, refuses, timespec_of, with_signal_handlers};
+use super::seccomp::{execute, launch, with_errno};
+use super::{
+    counter, fail_with_errno, length_of_wait, posix, refuses, timespec_of, with_signal_handlers,
+};
 use crate::other_runs::{GracePeriod, count_wake, wake_count};
+use crate::other_threads::Waker;
 use crate::posix::Posix;
-use crate::{Escape, Run, end_process, in_turn, on_run};
+use crate::{Escape, Run, end_process, in_turn, on_run, other_threads};
 
 const LOCKED_OUT: &str = "waits for a lock that a node's blocking work may hold; read that state \
     in `Cluster::view`, or use `try_lock`";
 
-const NO_THREAD: &str = "cannot start a thread for blocking work; such work keeps its thread for \
-    good if it never returns, so let it end when a channel closes, or use `Cluster::traced`";
+const NO_THREAD: &str = "cannot start a thread for blocking work";
 
 /// How long a thread waits at a time for another run to release a lock.
 const RETRY_PERIOD: Duration = Duration::from_micros(50);
@@ -51,7 +54,9 @@ overrides! {
                 posix.adopt(started.unwrap_or_else(|_| end_process(NO_THREAD)));
                 Some(0)
             }
-            None => refuses(Escape::Thread).then_some(libc::EPERM),
+            None if refuses(Escape::Thread) => Some(libc::EPERM),
+            // SAFETY: these are the caller's arguments.
+            None => launch(&mut || unsafe { pthread_create(thread, attributes, start, argument) }),
         }
     }
 
@@ -72,6 +77,7 @@ struct Shared {
     stack_bytes: usize,
     /// Code that the thread of the run must call before it lets the other one go on.
     request: Cell<Option<*mut dyn FnMut()>>,
+    is_killed: Cell<bool>,
     has_ended: Cell<bool>,
 }
 
@@ -93,6 +99,37 @@ impl Shared {
         // SAFETY: the same. It fails only if a signal interrupts it.
         while unsafe { libc::sem_wait(self.semaphores[side].get()) } != 0 {}
     }
+
+    /// Waits until the thread of the pool is resumed or killed.
+    fn wait_for_resume(&self) {
+        self.wait(POOL);
+        if self.is_killed.get() {
+            self.exit();
+        }
+    }
+
+    /// Returns from the last `resume` of the thread of the pool.
+    fn end(&self) {
+        // SAFETY: the caller of `resume` keeps the run alive.
+        let run = unsafe { &*self.run };
+        run.threads.set(run.threads.get() - 1);
+        if run.is_guarded {
+            counter::intercept(false);
+        }
+        CURRENT.set(ptr::null());
+        self.has_ended.set(true);
+        self.post(RUN);
+    }
+
+    /// Ends the thread of the pool where it stands, without any destructor.
+    fn exit(&self) -> ! {
+        self.end();
+        loop {
+            // SAFETY: the C library does not learn of this end, so it never frees the stack. For
+            // all that refers to it, the thread only waits for ever.
+            unsafe { execute(libc::SYS_exit, &[0]) };
+        }
+    }
 }
 
 /// The code of a new thread.
@@ -107,10 +144,7 @@ struct EndOfThread(Arc<Shared>);
 
 impl Drop for EndOfThread {
     fn drop(&mut self) {
-        on_run(|run| run.threads.set(run.threads.get() - 1));
-        CURRENT.set(ptr::null());
-        self.0.has_ended.set(true);
-        self.0.post(RUN);
+        self.0.end();
     }
 }
 
@@ -127,7 +161,7 @@ impl Thread {
         extern "C" fn main(both: *mut c_void) -> *mut c_void {
             // SAFETY: `start` has passed on this box.
             let (shared, launch) = *unsafe { Box::from_raw(both.cast::<(Arc<Shared>, Launch)>()) };
-            shared.wait(POOL);
+            shared.wait_for_resume();
 
             let stack_bytes = shared.stack_bytes;
             CURRENT.set(Arc::as_ptr(&shared));
@@ -147,6 +181,7 @@ impl Thread {
                 run: ptr::from_ref(run).cast(),
                 stack_bytes,
                 request: Cell::new(None),
+                is_killed: Cell::new(false),
                 has_ended: Cell::new(false),
             });
             for semaphore in &shared.semaphores {
@@ -186,6 +221,22 @@ impl Thread {
         }
         !self.0.has_ended.get()
     }
+
+    /// Ends the thread where it is suspended, as the end of a process does. Its memory leaks.
+    ///
+    /// # Panics
+    /// Unless the thread of its run calls this.
+    pub fn kill(self) {
+        self.0.is_killed.set(true);
+        assert!(!self.resume(), "a thread that is killed ends");
+    }
+}
+
+/// Ends this thread if it is one of a pool whose process has ended.
+pub(crate) fn exit_if_process_has_ended() {
+    if is_pool_thread() && posix().is_some_and(Posix::has_ended) {
+        with_current(Shared::exit);
+    }
 }
 
 /// Whether this thread is a [`Thread`].
@@ -202,8 +253,15 @@ fn with_current<R>(use_shared: impl FnOnce(&Shared) -> R) -> Option<R> {
 /// Calls `use_run` on a thread of a pool; `None` on another thread.
 #[cold]
 pub(crate) fn on_pool_thread<R>(use_run: impl FnOnce(&Run<'_>) -> R) -> Option<R> {
-    // SAFETY: this thread runs only within `resume`, whose caller keeps the run alive.
-    with_current(|shared| use_run(unsafe { &*shared.run }))
+    with_current(|shared| {
+        // SAFETY: this thread runs only within `resume`, whose caller keeps the run alive.
+        let run = unsafe { &*shared.run };
+        // The report of a hang suspends the turn, so this call would reach the real machine.
+        while run.watch.has_stopped.load(Ordering::SeqCst) {
+            shared.wait(POOL);
+        }
+        use_run(run)
+    })
 }
 
 /// Returns from the `resume` that runs this thread, and goes on at the next one.
@@ -213,7 +271,7 @@ pub(crate) fn on_pool_thread<R>(use_run: impl FnOnce(&Run<'_>) -> R) -> Option<R
 pub fn suspend() {
     let switch = |shared: &Shared| {
         shared.post(RUN);
-        shared.wait(POOL);
+        shared.wait_for_resume();
     };
     with_current(switch).expect("only a thread of a pool suspends itself");
 }
@@ -259,8 +317,13 @@ pub(super) unsafe fn futex(
     let clock = match operation & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAKE => {
             count_wake(address.addr());
-            let woken = posix()?.wake(address.addr(), value as usize);
-            return (woken == value as usize).then_some(woken as c_long);
+            let count = value as usize;
+            if posix().is_some_and(|posix| posix.wake(address.addr(), count) == count) {
+                return Some(value.into());
+            }
+            // SAFETY: it is the word of a futex.
+            unsafe { note_real_wake(address) };
+            return None;
         }
         libc::FUTEX_WAIT => None,
         libc::FUTEX_WAIT_BITSET if bits != libc::FUTEX_BITSET_MATCH_ANY => return None,
@@ -268,6 +331,14 @@ pub(super) unsafe fn futex(
         libc::FUTEX_WAIT_BITSET => Some(libc::CLOCK_MONOTONIC),
         _ => return None,
     };
+
+    if on_run(|_| ()).is_none() {
+        let arguments =
+            [address as c_long, operation.into(), value.into(), timeout as c_long, 0, bits.into()];
+        // SAFETY: this is the caller's wait.
+        let wait = || unsafe { execute(libc::SYS_futex, &arguments) };
+        return Some(with_errno(other_threads::waiting(address.addr(), value, wait)));
+    }
 
     // SAFETY: the word of a futex is an aligned atomic, which lives while it is waited for. The
     // timeout of a wait is null, or points to a `timespec`.
@@ -277,6 +348,36 @@ pub(super) unsafe fn futex(
         Some(time) => Some(wait.timed(run, length_of_wait(run, time, clock))),
         None => wait.untimed(run),
     })?
+}
+
+/// Notes that this thread wakes real threads. A node fails if it gives them work.
+///
+/// # Safety
+/// `futex` must be the word of a futex for as long as a thread waits for it.
+unsafe fn note_real_wake(futex: *mut u32) {
+    // SAFETY: the caller says so.
+    let value = || unsafe { AtomicU32::from_ptr(futex) }.load(Ordering::SeqCst);
+    let gives_work = |run: &Run<'_>| {
+        run.is_confined()
+            && other_threads::are_idle(futex.addr(), run.confined_since.get())
+            && !is_static(futex)
+            && run.refuses(Escape::OutsideThread)
+    };
+
+    let waker = match on_run(|run| run.turns.current().is_some()) {
+        _ if other_threads::is_mutex(futex.addr(), value) => Waker::Other,
+        Some(true) if in_turn(gives_work) == Some(true) => Waker::Node,
+        Some(_) => Waker::Other,
+        None if other_threads::works_for_node() => Waker::Node,
+        None => Waker::Test,
+    };
+    other_threads::note_wake(futex.addr(), waker);
+}
+
+/// Whether the word of a futex is in a static, such as the lock of the standard output.
+fn is_static(futex: *mut u32) -> bool {
+    // SAFETY: zeros are a valid result, and the address is only compared.
+    unsafe { libc::dladdr(futex.cast(), &mut mem::zeroed()) != 0 }
 }
 
 /// A wait for a futex.
@@ -303,7 +404,7 @@ impl Wait<'_> {
             _ if run.refuses(Escape::Wait) => false,
             _ => {
                 // It may wait for a real thread.
-                let is_woken = self.in_real_time(run, length);
+                let is_woken = self.in_real_time(run, Some(length));
                 if !is_woken {
                     run.advance_clocks(length);
                 }
@@ -317,13 +418,21 @@ impl Wait<'_> {
     /// must not change the order of the node's threads.
     fn untimed(&self, run: &Run<'_>) -> Option<c_long> {
         let may_be_for_pool = posix().map_or(run.threads.get() > 0, Posix::has_threads);
-        if !may_be_for_pool || !run.is_confined() || self.is_static() {
+        if !run.is_confined() || is_static(self.word.as_ptr()) {
             return None;
+        }
+        if !may_be_for_pool {
+            self.in_real_time(run, None);
+            return Some(0);
         }
 
         let is_woken = match posix() {
             _ if self.ends_through_other_runs(run) => true,
-            Some(posix) if is_pool_thread() => posix.wait(Some(self.address()), None),
+            // If its node gives the wait up, the thread takes that for a spurious wake-up.
+            Some(posix) if is_pool_thread() => {
+                posix.wait(Some(self.address()), None);
+                true
+            }
             Some(posix) => posix.block(self.address()),
             None => end_process(LOCKED_OUT),
         };
@@ -341,7 +450,7 @@ impl Wait<'_> {
 
             let mut grace = GracePeriod::begin(run.watch);
             while !grace.is_over() {
-                if self.in_real_time(run, RETRY_PERIOD) {
+                if self.in_real_time(run, Some(RETRY_PERIOD)) {
                     return true;
                 }
             }
@@ -351,21 +460,27 @@ impl Wait<'_> {
         }
     }
 
-    /// Whether the word is in a static, such as the lock of the standard output.
-    fn is_static(&self) -> bool {
-        // SAFETY: zeros are a valid result, and the address is only compared.
-        unsafe { libc::dladdr(self.word.as_ptr().cast(), &mut mem::zeroed()) != 0 }
-    }
-
-    /// Makes the real call. Returns whether it has ended before its timeout.
-    fn in_real_time(&self, run: &Run<'_>, length: Duration) -> bool {
-        let (operation, timeout) = (libc::FUTEX_WAIT | self.flags, timespec_of(length));
-        let (word, expected) = (self.word.as_ptr(), self.expected);
+    /// Makes the real call. Returns whether it has ended before its timeout. Confined code fails if
+    /// a thread outside its run ends the wait, other than by releasing a lock.
+    fn in_real_time(&self, run: &Run<'_>, length: Option<Duration>) -> bool {
+        let timeout = length.map(timespec_of);
+        let arguments = [
+            self.word.as_ptr() as c_long,
+            (libc::FUTEX_WAIT | self.flags).into(),
+            self.expected.into(),
+            timeout.as_ref().map_or(ptr::null(), ptr::from_ref) as c_long,
+        ];
         // SAFETY: this is the caller's wait, with a length as its timeout.
-        let wait = || unsafe {
-            libc::syscall(libc::SYS_futex, word, operation, expected, &raw const timeout)
-        };
-        run.turns.suspended(wait) == 0
-            || io::Error::last_os_error().raw_os_error() != Some(libc::ETIMEDOUT)
+        let wait = || unsafe { execute(libc::SYS_futex, &arguments) };
+        let (result, is_of_other) =
+            other_threads::waiting_in_node(self.address(), self.expected, wait);
+
+        // The mutexes of std and of parking_lot wait for one of these values to fall.
+        let value = self.word.load(Ordering::SeqCst);
+        let may_be_lock = matches!(self.expected, 1 | 2) && value <= self.expected;
+        if is_of_other && run.is_confined() && !may_be_lock {
+            run.refuse(Escape::OutsideThread);
+        }
+        result != c_long::from(-libc::ETIMEDOUT)
     }
 }
