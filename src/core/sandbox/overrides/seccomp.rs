@@ -8,8 +8,8 @@ use std::cell::Cell;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{LazyLock, Mutex, PoisonError};
-use std::{mem, ptr, slice, thread};
+use std::sync::{LazyLock, Mutex};
+use std::{mem, process, ptr, slice, thread};
 
 use libc::{c_int, c_long, c_void, siginfo_t, sigset_t, ucontext_t};
 
@@ -73,6 +73,8 @@ struct Request(*mut dyn FnMut() -> c_int);
 unsafe impl Send for Request {}
 
 struct Launcher {
+    /// The process that has its thread. A copy made by `fork` has none.
+    process: u32,
     requests: Sender<Request>,
     results: Receiver<c_int>,
 }
@@ -93,11 +95,23 @@ impl Launcher {
         };
 
         thread::Builder::new().stack_size(LAUNCHER_STACK_BYTES).spawn(serve).ok()?;
-        (results.recv() == Ok(0)).then_some(Self { requests, results })
+        (results.recv() == Ok(0)).then_some(Self { process: process::id(), requests, results })
+    }
+
+    /// An idle launcher, or a new one. It never waits for the list, whose lock a copy made by `fork`
+    /// may find held for ever.
+    fn take() -> Option<Self> {
+        let idle = LAUNCHERS
+            .try_lock()
+            .ok()
+            .and_then(|mut idle| idle.pop_if(|launcher| launcher.process == process::id()));
+        idle.or_else(Self::new)
     }
 
     fn put_back(self) {
-        LAUNCHERS.lock().unwrap_or_else(PoisonError::into_inner).push(self);
+        if let Ok(mut idle) = LAUNCHERS.try_lock() {
+            idle.push(self);
+        }
     }
 }
 
@@ -111,8 +125,7 @@ pub(crate) fn can_guard() -> bool {
 /// Calls `spawn`, which starts one thread, and puts that thread under the guard. `None` if this
 /// machine cannot do that.
 pub(crate) fn guarded<T>(spawn: impl FnOnce() -> T) -> Option<T> {
-    let idle = LAUNCHERS.lock().unwrap_or_else(PoisonError::into_inner).pop();
-    NEXT.set(Some(idle.or_else(Launcher::new)?));
+    NEXT.set(Some(Launcher::take()?));
     HAS_NEXT.set(true);
     let thread = spawn();
     assert!(!HAS_NEXT.take(), "Rust starts a thread with `pthread_create`");
@@ -127,7 +140,7 @@ pub(super) fn launch(create: &mut dyn FnMut() -> c_int) -> Option<c_int> {
     let create = unsafe {
         mem::transmute::<*mut (dyn FnMut() -> c_int + '_), *mut dyn FnMut() -> c_int>(create)
     };
-    launcher.requests.send(Request(create)).expect("a launcher never ends");
+    launcher.requests.send(Request(create)).expect("a launcher lives until it is dropped");
     let result = launcher.results.recv().expect("a launcher answers");
     launcher.put_back();
     Some(result)

@@ -13,6 +13,7 @@ pub fn cluster() -> Cluster {
         })
         .named("counter")
         .nodes(1)
+        .portable()
         .set("workload.keys=1")
 }
 
@@ -36,5 +37,6 @@ fn the_sum_survives_a_power_failure() {
             assert_eq!(add("n1:7000", 3).await?, 5);
             Ok(())
         })
+        .portable()
         .expect_ok(1..=100);
 }
