@@ -53,13 +53,13 @@ fn root() -> &'static Path {
 }
 
 /// The path of the `elara` that cargo has built for the running test. Tests are in a folder beside
-/// it.
+/// it, at a depth that depends on Cargo's version.
 pub fn elara_path() -> &'static str {
     static PATH: LazyLock<String> = LazyLock::new(|| {
         let test = std::env::current_exe().expect("the test has a path");
-        let folder = test.ancestors().nth(2).expect("the test is in a folder of the build");
-        let program = folder.join("elara").with_extension(std::env::consts::EXE_EXTENSION);
-        program.display().to_string()
+        let name = format!("elara{}", std::env::consts::EXE_SUFFIX);
+        let program = test.ancestors().map(|folder| folder.join(&name)).find(|path| path.is_file());
+        program.expect("Cargo has built elara in a folder above the test").display().to_string()
     });
     &PATH
 }
