@@ -6,6 +6,9 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
+// Cargo.toml only turns on its features, and Cargo would warn that it is unused.
+use syn as _;
+
 /// The scenarios in this folder need their clients beside them, so they cannot be run by name.
 const SERVERS: &str = "servers/";
 
