@@ -246,6 +246,7 @@ impl Case {
         let Attempt { test, number } = &*self.attempt;
         let name = system.description().name;
         let mut progress = test.progress();
+        progress.expect_final_checks().map_err(TestCaseError::fail)?;
         progress.is_rejected = false;
         let role = if progress.passed.contains(&name) { CaseRole::Later } else { CaseRole::First };
         // proptest now tries smaller arguments. The run is shrunk only for the first ones.

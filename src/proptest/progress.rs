@@ -61,6 +61,8 @@ pub struct Progress {
     /// Whether the drop of a strategy is not the end of the test.
     ends_with_last_case: bool,
     has_ended: bool,
+    /// Whether this process only draws the cases, which proptest runs in a fork.
+    is_parent_of_fork: bool,
 }
 
 /// A failure that elara has shrunk and explained.
@@ -170,11 +172,27 @@ impl Progress {
         self.required = config.cases;
         self.ends_with_last_case |= config.fork();
         // The parent of a fork only draws the cases again.
-        self.has_ended |= config.fork() && env::var_os(FORK_VARIABLE).is_none();
+        self.is_parent_of_fork = config.fork() && env::var_os(FORK_VARIABLE).is_none();
+        self.has_ended |= self.is_parent_of_fork;
 
         let case = Arc::new(());
         self.case = Arc::downgrade(&case);
         Ok(case)
+    }
+
+    /// Makes sure that the test will get its final checks. Call it in the body of the test.
+    ///
+    /// # Errors
+    /// If this process is a fork that lacks the [`FORK_VARIABLE`]: its parent runs no body.
+    pub const fn expect_final_checks(&self) -> Result<(), &'static str> {
+        if self.is_parent_of_fork && self.is_at_last_case() {
+            return Err(
+                "this version of proptest does not tell which process is its fork, so elara cannot \
+                 make the final checks of the test; use an earlier one, or turn off `fork` and \
+                 `timeout`",
+            );
+        }
+        Ok(())
     }
 
     const fn is_at_last_case(&self) -> bool {

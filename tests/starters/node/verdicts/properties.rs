@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use elara::prelude::*;
 use elara_proptest::{Case, cases};
 use proptest::prelude::*;
+use proptest::strategy::ValueTree;
 use proptest::test_runner::{Config, TestRunner};
 
 use super::{Counter, assert_says, config, counters, in_process, outcome_of, role};
@@ -136,6 +137,16 @@ fn a_forked_test_gets_the_final_checks() {
     let (has_passed, text) = in_process(&[("ROLE", "unreachable")]);
     assert!(!has_passed, "{text}");
     assert_says(&text, UNREACHED);
+}
+
+#[test]
+fn a_fork_that_elara_does_not_recognise_fails() {
+    // As in a fork of a proptest that has renamed its variable, the body runs without it.
+    let mut runner = TestRunner::new(Config { fork: true, ..config(1) });
+    let case = cases().new_tree(&mut runner).expect("it draws a case").current();
+
+    let error = case.check(&with_goal(true)).expect_err("the final checks would be left out");
+    assert_says(&error.to_string(), "does not tell which process is its fork");
 }
 
 #[test]
