@@ -82,19 +82,31 @@ jobs:
             tests/**/target/elara
             tests/**/*proptest-regressions
 
-  # Shows what must be fixed before the pinned version is raised. It never fails the workflow.
+  # What a new user gets. The other jobs pin their Rust.
   latest-rust:
     runs-on: ubuntu-24.04
-    continue-on-error: true
     timeout-minutes: 60
     env:
       RUSTUP_TOOLCHAIN: stable
+      # The same cases as in .ci/run, so that only a new Rust makes a difference.
+      PROPTEST_RNG_SEED: 1
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - run: rustup toolchain install stable --component clippy,rustfmt --no-self-update
+      - name: The README's first command, without a warning
+        run: cargo run --locked -- run west-coast-partition
+        env:
+          CARGO_BUILD_WARNINGS: deny
       - run: cargo test --locked --no-fail-fast
-      - run: cargo clippy --workspace --all-targets --locked -- -D warnings
-      - run: cargo clippy --workspace --test '*' --locked -- -D warnings
-      - run: cargo fmt --check
+      - name: The starters
+        run: cargo test --locked --no-fail-fast --package tickets --package counter
+      - name: What must be fixed before the pinned version is raised
+        continue-on-error: true
+        run: |
+          status=0
+          cargo clippy --workspace --all-targets --locked -- -D warnings || status=1
+          cargo clippy --workspace --test '*' --locked -- -D warnings || status=1
+          cargo fmt --all --check || status=1
+          exit "$status"
