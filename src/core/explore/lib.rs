@@ -18,6 +18,7 @@ pub mod failure_text;
 pub mod causes;
 pub mod diagnosis;
 pub mod failure;
+pub mod fix;
 pub mod judgement;
 pub mod losses;
 mod queue;

@@ -24,7 +24,7 @@ use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_run::variations::{Recurrence, VariationReport};
 use elara_run::{RunError, run_valid};
-use elara_scenario::expectations::{Expectation, FailureId, FailureRate, RecordedFailure};
+use elara_scenario::expectations::{FailureId, FailureRate, RecordedFailure};
 use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::records::with_present_times;
@@ -48,20 +48,6 @@ pub struct Variations {
     pub report: VariationReport,
     /// The first of the variations that come nearest to the recorded failure, and its run.
     pub failing: Option<(Scenario, RunReport)>,
-}
-
-/// The failure that a scenario records, if its replay has ended without any violation.
-#[must_use]
-pub fn vanished_failure<'a>(
-    record: &'a ScenarioFile,
-    replay: &RunReport,
-) -> Option<&'a RecordedFailure> {
-    let has_passed = !replay.fails() && !replay.is_partial() && replay.difference.is_none();
-    let failure = record.annotations.failure.as_ref()?;
-
-    // A replay also passes if its failure has been added to `known` since it was recorded.
-    let still_fails = Recurrence::in_run(replay, failure) >= Some(Recurrence::Moved);
-    (has_passed && !still_fails && record.annotations.expect == Expectation::Ok).then_some(failure)
 }
 
 /// The sentences for a shrunk record whose `replay` still has its failure, if the run from which it

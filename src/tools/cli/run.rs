@@ -369,8 +369,15 @@ fn build_explanation(
         };
         match repeat_job(job, report, &job.options.clone().explaining(report)) {
             // Events are numbered differently in a traced run, so the whole report is replaced.
+            // Only the verdict stays, because it may rest on more than this run.
             Ok(Repetition::Same(traced)) => {
-                *report = RunReport { variations: report.variations.take(), ..traced }
+                *report = RunReport {
+                    verdict: report.verdict,
+                    as_expected: report.as_expected,
+                    unknown_because: std::mem::take(&mut report.unknown_because),
+                    variations: report.variations.take(),
+                    ..traced
+                };
             }
             Ok(Repetition::CutShort(traced)) => {
                 return match traced.stopped {

@@ -39,6 +39,7 @@ pub mod trace;
 mod xml;
 
 use crate::ablate::{AblationReport, AblationRow};
+use elara_explore::fix::FixJudgement;
 use elara_explore::judgement::Judgement;
 use elara_explore::summary::SweepReport;
 use elara_history_check::CheckReport;
@@ -96,6 +97,17 @@ impl Exit {
             Judgement::Unknown(_) => Self::Unknown,
             Judgement::Violation => Self::Unexpected,
             Judgement::NotDeterministic => Self::NotDeterministic,
+        }
+    }
+
+    /// The exit code for the replay of a recorded failure.
+    #[must_use]
+    pub const fn of_fix(judgement: &FixJudgement) -> Self {
+        match judgement {
+            FixJudgement::Ok => Self::AsExpected,
+            FixJudgement::Unknown => Self::Unknown,
+            FixJudgement::RunFails | FixJudgement::VariationFails(_) => Self::Unexpected,
+            FixJudgement::NotDeterministic => Self::NotDeterministic,
         }
     }
 

@@ -229,7 +229,7 @@ fn replay_has_one_exit_code_for_each_answer() {
         3,
         "checked in 0 of 1,000 variations",
     );
-    replay("other.json", "/failure/digest", json!("0"), 4, "no recorded input has changed");
+    replay("other.json", "/failure/digest", json!("0"), 1, "no recorded input has changed");
 
     let (runs, code) = place.document("replay suite --format json");
     assert_eq!(

@@ -6,6 +6,7 @@ mod chains;
 mod chance;
 mod crash_points;
 mod crash_states;
+mod fix_verdicts;
 mod fixes;
 mod proofs;
 mod random_shrinks;

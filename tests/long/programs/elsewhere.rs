@@ -85,6 +85,9 @@ fn node() -> Value {
     })
 }
 
+/// The notice of a replay whose digest differs.
+const OTHER_RUN: &str = "this is not the run";
+
 /// Records a failure in one checkout, removes that, and returns another one with the record.
 fn recorded_elsewhere(scenario: &Value) -> Checkout {
     let first = Checkout::new("ci");
@@ -104,13 +107,15 @@ fn recorded_elsewhere(scenario: &Value) -> Checkout {
 fn a_failure_of_a_node_replays_and_shrinks_in_another_checkout() {
     let second = recorded_elsewhere(&node());
     let third = Checkout::new("third");
-    assert!(!second.expect(1, &format!("replay {RECORD} --trust")).contains("differ"));
+    let printed = second.expect(1, &format!("replay {RECORD} --trust"));
+    assert!(!printed.contains("differ") && !printed.contains(OTHER_RUN), "{printed}");
     second.elara(&format!("shrink {RECORD} --runs 3 -o small.json")).output().expect("it starts");
 
     third.write("small.json", &second.read("small.json"));
     third.write("settings", "");
     let printed = third.expect(1, "replay small.json --trust");
     assert!(printed.contains("third/app/settings is new, and was hidden"), "{printed}");
+    assert!(!printed.contains(OTHER_RUN), "{printed}");
 }
 
 #[test]
@@ -124,7 +129,8 @@ fn a_failure_of_a_server_replays_in_another_checkout() {
         "workload": "commands", "duration": "2s",
     });
 
-    recorded_elsewhere(&scenario).expect(1, &format!("replay {RECORD} --trust"));
+    let printed = recorded_elsewhere(&scenario).expect(1, &format!("replay {RECORD} --trust"));
+    assert!(!printed.contains(OTHER_RUN), "{printed}");
 }
 
 #[test]

@@ -4,15 +4,17 @@ use elara_run::options::RunOptions;
 use elara_run::repeat::Repeater;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::systems::System;
-use elara_run::variations::Recurrence;
+use elara_run::variations::{Recurrence, VariationReport};
 use elara_run::{RunError, run_explained, run_on, run_until};
+use elara_scenario::expectations::Expectation;
 use elara_scenario::{Annotations, ScenarioFile};
 
 use crate::failure::{failure_scenario, variation_file_name};
-use crate::records::{record_files, with_more_time, with_present_sizes};
+use crate::fix::{Fix, FixJudgement, FixQuestion, Replayer, judge_fix};
+use crate::records::record_files;
 use crate::testing::counterexample::{explain_run, replay_hint, save};
 use crate::testing::{CaseRole, print_notice, read_for};
-use crate::variations::{search, second_bug_notice};
+use crate::variations::second_bug_notice;
 
 /// Why a record is run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,104 +52,88 @@ pub fn expect_fixed(system: &dyn System, path: &str) {
 pub(super) fn check_record(
     system: &dyn System,
     file: &str,
-    record: ScenarioFile,
+    mut record: ScenarioFile,
     purpose: Purpose,
 ) -> Result<RunReport, String> {
-    let cannot_run = |error| format!("cannot be run: {error}");
-    if record.annotations.failure.is_none() {
+    let Some(failure) = record.annotations.failure.clone() else {
         return Err("not a recorded failure; test a scenario with `expect_ok_on`".to_owned());
-    }
-
-    let name = record.scenario.name.clone();
-    // The test harness hides what a passing test prints, and a replay must be heard.
-    let tell = |text: String| match purpose {
-        Purpose::Regression => println!("{text}"),
-        Purpose::Replay(_) => print_notice(&name, &text),
     };
-    let (record, mut run) = run_record(system, file, record, purpose, &tell).map_err(cannot_run)?;
+    // Each violation is a failure, whatever the file expects.
+    record.annotations.expect = Expectation::Ok;
+
+    let mut replayer = TestReplayer { system, name: record.scenario.name.clone(), purpose };
+    let has_variations = purpose != Purpose::Replay(CaseRole::Later);
+    let question = FixQuestion { system, file, record, has_variations, stop: &|| false };
+    let Fix { judgement, record, mut run } = judge_fix(question, &mut replayer)?;
     let scenario = &record.scenario;
-    let failure = record.annotations.failure.as_ref().expect("it is a record");
 
-    if let Some(difference) = run.difference_notice() {
-        return Err(difference);
-    }
-    let recurrence = Recurrence::in_run(&run, failure);
-    if run.fails()
-        && let Some(recurrence) = recurrence
-    {
-        let mut lines = explain_run(system, scenario, &mut run);
-        if purpose != Purpose::Regression && run.digest == failure.digest {
-            lines.push(format!("this is the run that {file} records"));
-        } else {
-            let verdict = recurrence.verdict("the recorded run fails", &failure.id);
-            lines.push(format!("{verdict} ({})", replay_hint(system, scenario, file)));
-            lines.extend(second_bug_notice(system, &record, &run, &|| false));
+    let mut lines = run.variations.as_ref().map(VariationReport::lines).unwrap_or_default();
+    match judgement {
+        FixJudgement::Ok => {
+            if has_variations {
+                let cluster = if purpose == Purpose::Regression { "" } else { ", on this cluster" };
+                replayer.notice(&format!("{file}{cluster}: {}", lines.join(" ")));
+            }
+            return Ok(run);
         }
-        return Err(lines.join("\n"));
-    }
-    if recurrence >= Some(Recurrence::Moved) {
-        let names = run.known.join("`, `");
-        return Err(format!(
-            "Unknown: the recorded run has the known failure `{names}`, which may be this one."
-        ));
-    }
-    if purpose == Purpose::Replay(CaseRole::Later) {
-        return Ok(run);
-    }
-
-    // The recorded run no longer shows the bug, so try slightly changed copies of it.
-    let found =
-        search(system, &record, failure, &run, &|| false, &mut |_| {}).map_err(cannot_run)?;
-    let mut lines = found.report.lines();
-    if found.report.verdict() == RunVerdict::Ok {
-        let cluster = if purpose == Purpose::Regression { "" } else { ", on this cluster" };
-        tell(format!("{file}{cluster}: {}", lines.join(" ")));
-        return Ok(run);
-    }
-
-    if let Some((variation, mut run)) = found.failing {
-        run.replay.clone_from(&failure.command);
-        let record = failure_scenario(&variation, &run).expect("the variation has failed");
-        lines.extend(explain_run(system, &variation, &mut run));
-        lines.push(save(system, &record, &variation_file_name(file.as_ref(), &run)).line);
+        FixJudgement::Unknown if lines.is_empty() => {
+            lines.push(format!("Unknown: {}.", run.unknown_because.join("; ")));
+        }
+        FixJudgement::Unknown => {}
+        FixJudgement::NotDeterministic => lines.extend(run.difference_notice()),
+        FixJudgement::RunFails => {
+            let recurrence = Recurrence::in_run(&run, &failure).expect("none was expected");
+            lines.extend(explain_run(system, scenario, &mut run));
+            if purpose != Purpose::Regression && run.digest == failure.digest {
+                lines.push(format!("this is the run that {file} records"));
+            } else {
+                let verdict = recurrence.verdict("the recorded run fails", &failure.id);
+                lines.push(format!("{verdict} ({})", replay_hint(system, scenario, file)));
+                lines.extend(second_bug_notice(system, &record, &run, &|| false));
+            }
+        }
+        FixJudgement::VariationFails(failing) => {
+            let (variation, mut run) = *failing;
+            run.replay.clone_from(&failure.command);
+            let record = failure_scenario(&variation, &run).expect("the variation has failed");
+            lines.extend(explain_run(system, &variation, &mut run));
+            lines.push(save(system, &record, &variation_file_name(file.as_ref(), &run)).line);
+        }
     }
     Err(lines.join("\n"))
 }
 
-/// Fits a record to the present cluster, and runs it. `tell` gets a sentence if that is another run
-/// than the recorded one.
-fn run_record(
-    system: &dyn System,
-    file: &str,
-    mut record: ScenarioFile,
+/// Runs a record in a test.
+struct TestReplayer<'a> {
+    system: &'a dyn System,
+    /// The name of the scenario.
+    name: String,
     purpose: Purpose,
-    tell: &dyn Fn(String),
-) -> Result<(ScenarioFile, RunReport), RunError> {
-    let failure = record.annotations.failure.clone().expect("it is a record");
-    let differs = |reason| tell(format!("this is not the run that {file} records: {reason}"));
-    // Each violation is a failure, whatever the file expects.
-    let annotations = Annotations { failure: Some(failure.clone()), ..Annotations::default() };
-    let options = RunOptions { annotations, ..RunOptions::default() };
-    let runner = if purpose == Purpose::Regression { run_until } else { run_explained };
+}
 
-    let mut change = None;
-    if let Some((resized, clause)) = with_present_sizes(&record)? {
-        (record, change) = (resized, Some(clause));
-    }
-    let mut run = runner(system, &record.scenario, &options, &|| false)?;
-    if let Some((slower, clause)) = with_more_time(system, &record, &run) {
-        (record, change) = (slower, Some(clause));
-        run = runner(system, &record.scenario, &options, &|| false)?;
+impl Replayer for TestReplayer<'_> {
+    type Error = String;
+
+    fn run(&mut self, record: &ScenarioFile) -> Result<RunReport, String> {
+        let failure = record.annotations.failure.clone();
+        let annotations = Annotations { failure, ..Annotations::default() };
+        let options = RunOptions { annotations, ..RunOptions::default() };
+        let runner = if self.purpose == Purpose::Regression { run_until } else { run_explained };
+        let run = runner(self.system, &record.scenario, &options, &|| false);
+        run.map_err(|error| self.cannot_run(&error))
     }
 
-    let repeater = Repeater::new(system, &record.scenario);
-    if purpose == Purpose::Regression || change.is_some() {
-        repeater.repeat(&mut run, &RunOptions::default())?;
-    } else {
-        change = repeater.replay_mismatch(&mut run, &failure)?.map(|reason| reason.to_string());
+    fn cannot_run(&self, error: &RunError) -> String {
+        format!("cannot be run: {error}")
     }
-    change.into_iter().for_each(differs);
-    Ok((record, run))
+
+    /// The test harness hides what a passing test prints, and a replay must be heard.
+    fn notice(&self, text: &str) {
+        match self.purpose {
+            Purpose::Regression => println!("{text}"),
+            Purpose::Replay(_) => print_notice(&self.name, text),
+        }
+    }
 }
 
 /// Replays a recorded failure on the system in which it was found.

@@ -5,18 +5,16 @@
 use std::path::Path;
 
 use elara_explore::failure::{failure_scenario, variation_file_name};
-use elara_explore::records::{record_files, with_more_time, with_present_sizes};
+use elara_explore::fix::{Fix, FixJudgement, FixQuestion, Replayer, judge_fix};
+use elara_explore::records::record_files;
 use elara_explore::testing::FOLDER;
-use elara_explore::variations::{
-    VARIATIONS, Variations, search, second_bug_notice, vanished_failure,
-};
+use elara_explore::variations::{VARIATIONS, second_bug_notice};
 use elara_report::Exit;
-use elara_run::inputs::{changed_inputs, fingerprint};
+use elara_run::RunError;
+use elara_run::inputs::fingerprint;
 use elara_run::options::RunOptions;
-use elara_run::repeat::ReplayMismatch;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::variations::Recurrence;
-use elara_scenario::expectations::RecordedFailure;
 use elara_scenario::{Scenario, ScenarioFile};
 
 use crate::arguments::program::LogArguments;
@@ -25,8 +23,7 @@ use crate::next::ScenarioSource;
 use crate::program::Program;
 use crate::progress::{RunOutcome, SweepBar};
 use crate::run::{
-    FirstRun, Job, ReportedRun, check_one_run, first_run, repeater, report_run, run_each,
-    run_options,
+    FirstRun, Job, ReportedRun, check_one_run, first_run, report_run, run_each, run_options,
 };
 use crate::seed_file::SeedFile;
 use crate::terminal::Terminal;
@@ -64,132 +61,127 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
             Terminal::print(&format!("== {}\n", job.name))?;
         }
 
-        let (job, mut first, change) = run_fitted(job, output, program)?;
-        let job = &job;
-        compare_with_record(job, &mut first.report, change, program)?;
-        // If the recorded failure no longer happens, variations must show that it is fixed.
-        match vanished_failure(&job.file(), &first.report) {
-            Some(failure) => report_variations(job, failure, first, output, program),
-            None => report_run(job, first, output, LogArguments::default(), program),
+        if job.options.annotations.failure.is_some() {
+            replay_record(job, output, program)
+        } else {
+            replay_seed(job, output, program)
         }
     })
 }
 
-/// Runs a job with the present sizes and timers of its cluster. Returns the job that has run, and a
-/// clause about its difference from the record if they have changed.
-fn run_fitted<'a>(
-    job: &Job<'a>,
+/// Replays a plain seed. It has no record to compare with, so this only warns that its run may have
+/// changed.
+fn replay_seed(
+    job: &Job<'_>,
     output: &OutputArguments,
     program: &Program<'_>,
-) -> Result<(Job<'a>, FirstRun, Option<String>), Failure> {
-    let mut job = job.clone();
-    let mut change = None;
-    let resized = with_present_sizes(&job.file());
-    if let Some((record, clause)) =
-        resized.map_err(|error| Failure::cannot_run(&job.name, &error))?
-    {
-        (job.scenario, change) = (record.scenario, Some(clause));
-    }
-
-    let mut first = first_run(&job, output, program)?;
-    if let Some((record, clause)) = with_more_time(job.system, &job.file(), &first.report) {
-        (job.scenario, job.options.annotations) = (record.scenario, record.annotations);
-        change = Some(clause);
-        first = first_run(&job, output, program)?;
-    }
-    Ok((job, first, change))
-}
-
-/// Prints how a replay differs from the failure that it should repeat. `change` is a known reason.
-/// If nothing explains a difference, the run is marked as not deterministic.
-fn compare_with_record(
-    job: &Job<'_>,
-    run: &mut RunReport,
-    change: Option<String>,
-    program: &Program<'_>,
-) -> Result<(), Failure> {
-    let name = &job.name;
-    let terminal = &program.terminal;
-    if run.is_partial() {
-        return Ok(());
-    }
-
-    // A plain seed has no record to compare with, so only warn that its run may have changed.
-    let Some(recorded) = &job.options.annotations.failure else {
-        if let Some(notice) =
-            SeedFile::beside(name).and_then(|file| file.mismatch(&fingerprint(run)))
-        {
-            terminal.notice(&notice);
+) -> Result<ReportedRun, Failure> {
+    let first = first_run(job, output, program)?;
+    let run = &first.report;
+    if !run.is_partial() {
+        let seed_file = SeedFile::beside(&job.name);
+        if let Some(notice) = seed_file.and_then(|file| file.mismatch(&fingerprint(run))) {
+            program.terminal.notice(&notice);
         }
         if run.verdict == RunVerdict::Ok {
-            terminal.notice(
+            program.terminal.notice(
                 "after any change of the code or its packages, a seed is another run, so this \
                  shows no fix; for that, replay a file that `shrink` or `sweep --keep` has \
                  recorded",
             );
         }
-        return Ok(());
-    };
-
-    let mismatch = repeater(job)
-        .replay_mismatch(run, recorded)
-        .map_err(|error| Failure::cannot_run(name, &error))?;
-    let mismatch = mismatch.map(|found| match (found, change) {
-        (ReplayMismatch::Changed(_), Some(change)) => ReplayMismatch::Changed(change),
-        (found, _) => found,
-    });
-    if let Some(reason) = &mismatch {
-        terminal.notice(&format!("this is not the run that {name} records: {reason}"));
-    } else if let Some(changes) = changed_inputs(run) {
-        terminal.notice(&format!("this is the recorded run, although {changes}"));
     }
-    // Tell the user if the run fails, but with another failure than the recorded one.
-    if run.fails() && Recurrence::in_run(run, recorded) == Some(Recurrence::Other) {
-        terminal.notice(&Recurrence::Other.verdict("the recorded run fails", &recorded.id));
-    }
-
-    let notice = second_bug_notice(job.system, &job.file(), run, &interrupt::is_interrupted);
-    if let Some(notice) = notice {
-        terminal.notice(&notice);
-    }
-
-    if matches!(mismatch, Some(ReplayMismatch::Unexplained)) {
-        run.difference = Some(format!("one is this replay, and the other is recorded in {name}"));
-    }
-    Ok(())
+    report_run(job, first, output, LogArguments::default(), program)
 }
 
-/// Checks whether a recorded failure that now passes is really fixed: runs variations of it, such
-/// as with other delays. If one fails, saves it, and makes it the subject of the report and files.
-fn report_variations(
+/// Runs a record with the live output and the progress bars of the command line.
+struct CommandReplayer<'a> {
+    /// The job that has run last.
+    job: Job<'a>,
+    output: &'a OutputArguments,
+    program: &'a Program<'a>,
+    /// The result of writing its live output.
+    written: Result<(), Failure>,
+    bar: Option<SweepBar>,
+}
+
+impl Replayer for CommandReplayer<'_> {
+    type Error = Failure;
+
+    fn run(&mut self, record: &ScenarioFile) -> Result<RunReport, Failure> {
+        self.job.scenario.clone_from(&record.scenario);
+        self.job.options.annotations.clone_from(&record.annotations);
+        let FirstRun { report, written } = first_run(&self.job, self.output, self.program)?;
+        self.written = written;
+        Ok(report)
+    }
+
+    fn cannot_run(&self, error: &RunError) -> Failure {
+        Failure::cannot_run(&self.job.name, error)
+    }
+
+    fn notice(&self, text: &str) {
+        self.program.terminal.notice(text);
+    }
+
+    fn variation_ended(&mut self, has_failed: bool) {
+        let outcome = if has_failed { RunOutcome::Failed } else { RunOutcome::Passed };
+        let bar = self.bar.get_or_insert_with(|| SweepBar::new("variations", None));
+        bar.record_run(VARIATIONS, outcome);
+    }
+}
+
+/// Replays a record, and reports whether its bug is fixed.
+fn replay_record(
     job: &Job<'_>,
-    failure: &RecordedFailure,
-    mut first: FirstRun,
     output: &OutputArguments,
     program: &Program<'_>,
 ) -> Result<ReportedRun, Failure> {
-    let run = &mut first.report;
-    let mut bar = SweepBar::new("variations", None);
-    let ended = &mut |has_failed| {
-        let outcome = if has_failed { RunOutcome::Failed } else { RunOutcome::Passed };
-        bar.record_run(VARIATIONS, outcome);
-    };
-    let found = search(job.system, &job.file(), failure, run, &interrupt::is_interrupted, ended);
-    bar.clear();
-    let Variations { report, failing } =
-        found.map_err(|error| Failure::cannot_run(&job.name, &error))?;
+    let stop = &interrupt::is_interrupted;
+    let system = job.system;
+    let question =
+        FixQuestion { system, file: &job.name, record: job.file(), has_variations: true, stop };
+    let mut replayer =
+        CommandReplayer { job: job.clone(), output, program, written: Ok(()), bar: None };
+    let fix = judge_fix(question, &mut replayer);
+    let CommandReplayer { job, written, bar, .. } = replayer;
+    if let Some(bar) = bar {
+        bar.clear();
+    }
+    let Fix { judgement, record, run } = fix?;
 
-    // No variation fails. The verdict is then that of the search: ok, or unknown with a reason.
-    let Some((variation, failing)) = failing else {
-        run.verdict = report.verdict();
-        run.as_expected = run.verdict == RunVerdict::Ok;
-        if report.replay_unknown_reason.is_none() {
-            run.unknown_because = Vec::from_iter(report.doubt());
+    if matches!(judgement, FixJudgement::RunFails) && !run.is_partial() {
+        let recorded = record.annotations.failure.as_ref().expect("it is a record");
+        if Recurrence::in_run(&run, recorded) == Some(Recurrence::Other) {
+            let verdict = Recurrence::Other.verdict("the recorded run fails", &recorded.id);
+            program.terminal.notice(&verdict);
         }
-        run.variations = Some(report);
-        return report_run(job, first, output, LogArguments::default(), program);
-    };
+        if let Some(notice) = second_bug_notice(system, &record, &run, stop) {
+            program.terminal.notice(&notice);
+        }
+    }
 
+    let exit = Exit::of_fix(&judgement);
+    let mut reported = if let FixJudgement::VariationFails(failing) = judgement {
+        report_variation(&job, *failing, run, output, program)?
+    } else {
+        let first = FirstRun { report: run, written };
+        report_run(&job, first, output, LogArguments::default(), program)?
+    };
+    // The runs for the report may still find that the nodes are not deterministic.
+    reported.exit = reported.exit.map(|of_report| exit.more_severe(of_report));
+    Ok(reported)
+}
+
+/// Saves a failing variation, and makes it the subject of the report and the files. `replay` is the
+/// recorded run, which has passed.
+fn report_variation(
+    job: &Job<'_>,
+    (variation, failing): (Scenario, RunReport),
+    replay: RunReport,
+    output: &OutputArguments,
+    program: &Program<'_>,
+) -> Result<ReportedRun, Failure> {
     let failing = RunReport { replay: job.command.clone(), ..failing };
     let record = failure_scenario(&variation, &failing).expect("the variation has failed");
     let path = Path::new(FOLDER).join(variation_file_name(job.name.as_ref(), &failing));
@@ -216,7 +208,7 @@ fn report_variations(
     if !again.report.fails() {
         again.report = failing;
     }
-    again.report.variations = Some(report);
+    again.report.variations = replay.variations;
     report_run(&job, again, output, LogArguments::default(), program)
 }
 
