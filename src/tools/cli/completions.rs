@@ -4,8 +4,10 @@ use std::path::Path;
 
 use clap::Args;
 use clap_complete::Shell;
+use clap_mangen::Man;
 use elara_report::Exit;
 
+use crate::outputs::{self, Kind};
 use crate::program::{Program, command, program_name};
 use crate::terminal::Terminal;
 use crate::{Failure, files};
@@ -34,9 +36,19 @@ pub fn completions(
 }
 
 pub fn man(folder: &Path, program: &Program<'_>) -> Result<Exit, Failure> {
+    let mut root = command(program_name(), &program.shipped).disable_help_subcommand(true);
+    root.build();
+    let subcommands = root.get_subcommands().filter(|command| !command.is_hide_set());
+    let pages = subcommands.chain([&root]).map(|command| Man::new(command.clone()));
+    let pages: Vec<_> = pages.map(|page| (folder.join(page.get_filename()), page)).collect();
+
+    for (path, _) in &pages {
+        outputs::check_replaced("man", path, &Kind::ManPage)?;
+    }
     files::create_folder(folder)?;
-    clap_mangen::generate_to(command(program_name(), &program.shipped), folder)
-        .map_err(|error| files::cannot_write(folder, &error))?;
+    for (path, page) in &pages {
+        outputs::stream(path, &Kind::ManPage, &|out| page.render(out))?;
+    }
     Ok(Exit::AsExpected)
 }
 

@@ -21,9 +21,9 @@ use elara_scenario::duration_text;
 use crate::arguments::Format;
 use crate::arguments::crash_test::{CaseArguments, CrashScenarioArguments, CrashTestArguments};
 use crate::arguments::sweep::SweepOutput;
+use crate::outputs::{self, Kind};
 use crate::program::Program;
 use crate::progress::CrashBar;
-use crate::run::has_extension;
 use crate::shard::ShardChoice;
 use crate::terminal::Terminal;
 use crate::{Failure, files, interrupt};
@@ -297,12 +297,13 @@ pub fn finish(
 
     // Print the report even if a file cannot be written, and fail afterwards.
     let page_written = output.report.as_ref().map_or(Ok(()), |path| {
-        let is_data = has_extension(path, "json");
+        let kind = Kind::page(path);
+        let is_data = kind == Kind::PageData;
         let page = if is_data { document.clone() } else { report::page::render(report) };
-        files::write_atomically(path, &page)
+        outputs::write(path, &kind, &page)
     });
     let json_written =
-        output.out.as_ref().map_or(Ok(()), |path| files::write_atomically(path, &document));
+        output.out.as_ref().map_or(Ok(()), |path| outputs::write(path, &Kind::Results, &document));
 
     let style = program.terminal.style(output.verbosity.detail());
     Terminal::print(&match output.format {

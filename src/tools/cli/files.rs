@@ -14,8 +14,7 @@ use elara_scenario::{SIZE_MAX, did_you_mean, too_large};
 use crate::Failure;
 pub use crate::files::records::Records;
 pub use crate::files::writing::{
-    Destination, StreamedContent, check_writable, open_in_place, stream_atomically,
-    write_atomically,
+    Destination, StreamedContent, check_writable, open_stream, stream_atomically, write_atomically,
 };
 use crate::shipped::Shipped;
 
@@ -77,10 +76,21 @@ pub fn open_history(name: &str) -> Result<Box<dyn Read>, Failure> {
     Ok(Box::new(File::open(name).map_err(|error| cannot_read(name, &error))?))
 }
 
-/// Reads a text file that elara wrote, and that an editor or a shell may have saved.
-pub fn read_text(path: &Path) -> Result<String, Failure> {
-    let text = File::open(path).map(elara_scenario::as_utf8).and_then(io::read_to_string);
-    text.map_err(|error| cannot_read(path.display(), &error))
+/// Reads a text file that elara wrote, and that an editor or a shell may have saved. `None` if it
+/// has more than `size_max` bytes.
+pub fn read_text(path: &Path, size_max: u64) -> Result<Option<String>, Failure> {
+    let read = || {
+        let file = File::open(path)?;
+        if file.metadata()?.len() > size_max {
+            return Ok(None);
+        }
+
+        // The size of a pipe is not known in advance.
+        let mut limited = file.take(size_max + 1);
+        let text = io::read_to_string(elara_scenario::as_utf8(&mut limited));
+        if limited.limit() == 0 { Ok(None) } else { text.map(Some) }
+    };
+    read().map_err(|error| cannot_read(path.display(), &error))
 }
 
 pub fn cannot_read(name: impl Display, error: &io::Error) -> Failure {
@@ -138,4 +148,20 @@ pub fn argument(path: &str) -> String {
         return quoted(&format!("./{path}"));
     }
     quoted(path)
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_is_read_only_up_to_its_limit() {
+        let folder = temp_dir::TempDir::new().unwrap();
+        let path = folder.child("text");
+        fs::write(&path, "four").unwrap();
+
+        assert_eq!(read_text(&path, 4).unwrap().as_deref(), Some("four"));
+        assert_eq!(read_text(&path, 3).unwrap(), None);
+        assert_eq!(read_text(Path::new("/dev/zero"), 1 << 16).unwrap(), None);
+    }
 }

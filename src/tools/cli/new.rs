@@ -83,7 +83,7 @@ fn new_scenario(name: &Path, program: &Program<'_>) -> Result<Exit, Failure> {
     let text = with_schema(&scenario_text(&name, program)?);
     let content = ScenarioFile::parse(&systems, &file, text.as_bytes(), &[])?;
     files::write_atomically(&path, &text)?;
-    files::write_atomically(&path.with_file_name(SCHEMA_FILE), &program.schema())?;
+    write_schema(&path.with_file_name(SCHEMA_FILE), program)?;
 
     let run = program.run_command(&file, &[], &[]);
     let mut next = vec![run.clone(), format!("{run} --seed 7")];
@@ -96,6 +96,26 @@ fn new_scenario(name: &Path, program: &Program<'_>) -> Result<Exit, Failure> {
         "Wrote {file}. Editors explain and check it with {SCHEMA_FILE}. Try:\n\n  {next}\n"
     ))?;
     Ok(Exit::AsExpected)
+}
+
+/// Writes the schema, unless its file exists: the scenarios of a folder share it, and the user may
+/// have changed it.
+fn write_schema(path: &Path, program: &Program<'_>) -> Result<(), Failure> {
+    let schema = program.schema();
+    if files::check_absent(path).is_ok() {
+        return files::write_atomically(path, &schema);
+    }
+
+    let old = files::read_text(path, schema.len() as u64);
+    if !old.is_ok_and(|old| old == Some(schema)) {
+        let file = files::argument(&path.display().to_string());
+        program.terminal.notice(&format!(
+            "{file} differs from this program's schema, and is kept; `{} schema > {file}` \
+             replaces it",
+            program.name
+        ));
+    }
+    Ok(())
 }
 
 fn with_json_extension(name: &Path) -> PathBuf {

@@ -1,10 +1,13 @@
-//! Checks the files of a command before it begins its work.
+//! Checks the files of a command before it begins its work, and writes its outputs.
 //!
-//! An output never replaces an input, another output, or a file of another [`Kind`]. So a pattern
-//! that the shell expands, as in `--out *.json`, costs no scenario, and the same command can still
-//! be repeated. [`Files::of`] lists the files of all commands, so a new option belongs there.
+//! An output never replaces an input, another output, a file of another [`Kind`], or one that has
+//! been edited since elara wrote it. So a pattern that the shell expands, as in `--out *.json`,
+//! costs no scenario, and the same command can still be repeated. [`Files::of`] lists the files of
+//! all commands, so a new option belongs there.
 
+mod checksum;
 mod kind;
+mod writing;
 
 use std::path::{Path, PathBuf, is_separator};
 
@@ -12,9 +15,11 @@ use elara_crash_test::search::printed_path;
 use elara_report::logs::MERGED;
 
 use crate::arguments::sweep::{MetricsOutput, SweepOutput};
-use crate::arguments::{Command, OutputArguments};
+use crate::arguments::{Command, OutputArguments, TraceFile, TraceFormat};
 use crate::files::{self, Destination};
-use crate::outputs::kind::Kind;
+pub use crate::outputs::checksum::KEY as CHECKSUM_KEY;
+pub use crate::outputs::kind::Kind;
+pub use crate::outputs::writing::{check_replaced, open_capture, stream, write};
 use crate::run::has_extension;
 use crate::seed_file::SeedFile;
 use crate::{Failure, export};
@@ -59,7 +64,7 @@ pub fn check(command: &Command) -> Result<(), Failure> {
             return Err(conflict("the name of a log in the folder of --logs"));
         }
 
-        check_kind(option, path, kind)?;
+        check_replaced(option, path, &kind)?;
         used.push((file, format!("written by {option}")));
     }
 
@@ -80,20 +85,8 @@ fn check_folders(output: &OutputArguments) -> Result<(), Failure> {
 /// Checks that the logs with these file names replace only earlier logs. The names depend on the
 /// scenario, so [`check`] does not know them.
 pub fn check_logs(folder: &Path, names: impl Iterator<Item = String>) -> Result<(), Failure> {
-    names.map(|name| folder.join(name)).try_for_each(|path| check_kind(LOGS, &path, Kind::Log))
-}
-
-fn check_kind(option: &str, path: &Path, kind: Kind) -> Result<(), Failure> {
-    let name = path.display();
-    if !path.is_file()
-        || kind.may_replace(path).map_err(|error| files::cannot_read(&name, &error))?
-    {
-        return Ok(());
-    }
-    Err(Failure::Other(format!(
-        "{option} would replace {name}, which is not {}; choose another name, or remove it first",
-        kind.noun()
-    )))
+    let mut paths = names.map(|name| folder.join(name));
+    paths.try_for_each(|path| check_replaced(LOGS, &path, &Kind::Log))
 }
 
 const LOGS: &str = "--logs";
@@ -152,7 +145,9 @@ impl<'a> Files<'a> {
             }
             Command::Shrink(shrink) => {
                 files.read([&shrink.file]);
-                files.write("--out", shrink.out.as_deref(), Kind::Record);
+                if let Some(out) = &shrink.out {
+                    files.write("--out", Some(out), Kind::record(shrink, out));
+                }
                 files.write_page(shrink.report.as_deref());
             }
             Command::Compare(compare) => {
@@ -163,7 +158,7 @@ impl<'a> Files<'a> {
                 files.read(&check.histories);
                 files.write_page(check.report.as_deref());
             }
-            // `new` refuses any name that exists, and `man` writes only its own pages.
+            // `new` refuses any name that exists, and `man` checks its pages itself.
             Command::New(_)
             | Command::Man { .. }
             | Command::Playground(_)
@@ -189,12 +184,19 @@ impl<'a> Files<'a> {
     }
 
     fn write_page(&mut self, path: Option<&'a Path>) {
-        let is_data = path.is_some_and(|path| has_extension(path, "json"));
-        self.write("--report", path, if is_data { Kind::PageData } else { Kind::Page });
+        if let Some(page) = path {
+            self.write("--report", path, Kind::page(page));
+        }
     }
 
     fn write_run(&mut self, output: &'a OutputArguments) {
-        self.write("--trace", output.trace.as_ref().map(|trace| &*trace.path), Kind::Trace);
+        if let Some(TraceFile { path, format }) = &output.trace {
+            let kind = match format {
+                TraceFormat::Events(_) => Kind::Trace,
+                TraceFormat::Packets => Kind::Packets,
+            };
+            self.write("--trace", Some(path), kind);
+        }
         self.write("--history", output.history.as_deref(), Kind::History);
         self.write("--diagram", output.diagram.as_deref(), Kind::Picture);
         self.write("--plot", output.plot.as_deref(), Kind::Picture);

@@ -25,6 +25,7 @@ use elara_scenario::{KnownName, Scenario, ScenarioFile};
 use elara_workloads::Workload;
 
 use crate::arguments::Arguments;
+use crate::outputs::{self, Kind};
 use crate::shipped::Shipped;
 use crate::terminal::Terminal;
 use crate::trust::{CommandSource, Trust};
@@ -206,8 +207,13 @@ impl<'a> Program<'a> {
     /// Writes a scenario to the file that the user has named. Those of its shell commands that this
     /// process may run are saved as accepted, so that a replay in this working directory does not
     /// ask about them.
-    pub fn write_scenario(&self, path: &Path, file: &ScenarioFile) -> Result<(), Failure> {
-        files::write_atomically(path, &file.to_json())?;
+    pub fn write_scenario(
+        &self,
+        path: &Path,
+        kind: &Kind,
+        file: &ScenarioFile,
+    ) -> Result<(), Failure> {
+        outputs::write(path, kind, &file.to_json())?;
         self.trust.remember(&file.scenario, &self.terminal);
         Ok(())
     }

@@ -28,6 +28,7 @@ use crate::arguments::{
     Format, OutputArguments, RunArguments, ScenarioChanges, TraceFile, TraceFormat,
 };
 use crate::next::{self, ScenarioSource};
+use crate::outputs::Kind;
 use crate::program::Program;
 use crate::run::outputs::{check_one_run, print_document, write_files};
 pub use crate::run::outputs::{has_extension, write_page};
@@ -159,7 +160,7 @@ fn write_drawn(
     if !is_unchanged {
         file.annotations.failure = None;
     }
-    program.write_scenario(path, &file)
+    program.write_scenario(path, &Kind::Scenario, &file)
 }
 
 /// The jobs that run a program on each node: one for each seed.

@@ -46,7 +46,9 @@ impl SeedFile {
         }
 
         let text = format::render(&all);
-        self.check_size(text.len() as u64)?;
+        if text.len() as u64 > SIZE_MAX {
+            return Err(self.too_large());
+        }
         files::write_atomically(&self.path, &text)
     }
 
@@ -61,25 +63,22 @@ impl SeedFile {
         ))
     }
 
-    fn check_size(&self, bytes: u64) -> Result<(), Failure> {
-        if bytes <= SIZE_MAX {
-            return Ok(());
-        }
-        Err(Failure::Other(format!(
+    fn too_large(&self) -> Failure {
+        Failure::Other(format!(
             "{} is limited to {} MiB; remove seeds from it, or add --no-remember",
             self.path.display(),
             SIZE_MAX >> 20
-        )))
+        ))
     }
 
     fn read(&self) -> Result<Vec<Remembered>, Failure> {
         if !self.path.is_file() {
             return Ok(Vec::new());
         }
-        self.check_size(self.path.metadata().map_or(0, |file| file.len()))?;
+        let text = files::read_text(&self.path, SIZE_MAX)?.ok_or_else(|| self.too_large())?;
 
         let file = self.path.display();
-        format::parse(&files::read_text(&self.path)?).map_err(|(line, problem)| {
+        format::parse(&text).map_err(|(line, problem)| {
             let example = r#"{"seed": 7, "checker": "durability", "elara": "0.1.0"}"#;
             Failure::Other(format!("{file}:{line}: {problem}; write {example}, or remove the line"))
         })

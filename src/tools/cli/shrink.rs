@@ -28,6 +28,7 @@ use crate::arguments::sweep::{parse_jobs, parse_time};
 use crate::arguments::{LIMITS, OUTPUT, ScenarioChanges, TextOrJson, parse_seed};
 use crate::browser::BrowserArguments;
 use crate::files::Destination;
+use crate::outputs::Kind;
 use crate::program::Program;
 use crate::progress::ShrinkBar;
 use crate::run::write_page;
@@ -43,7 +44,7 @@ Examples:
 ";
 
 /// The description of a result that is saved before shrinking has ended.
-pub const CHECKPOINT_ABOUT: &str =
+const CHECKPOINT_ABOUT: &str =
     "The best result so far of `elara shrink`, which has not finished. Shrink this file to go on.";
 
 #[derive(Args, Debug)]
@@ -229,7 +230,10 @@ impl Checkpoint {
         program: &Program<'_>,
     ) -> Result<PathBuf, Failure> {
         let path = match &arguments.out {
-            Some(out) => program.write_scenario(out, file).map(|()| out.clone())?,
+            Some(out) => {
+                program.write_scenario(out, &Kind::record(arguments, out), file)?;
+                out.clone()
+            }
             None => program.save_record(Path::new(default_name), file, self.path.as_deref())?,
         };
         self.path = Some(path.clone());

@@ -21,7 +21,6 @@ use crate::sweep::execution::run_job;
 use crate::sweep::job::{check_setup, create_keep_folders, new_job};
 pub use crate::sweep::output::{finish, open_outputs, print_text};
 use crate::sweep::output::{print_notices, trace_examples};
-pub use crate::sweep::rows::ROWS_KEY;
 pub use crate::sweep::settings::Variable;
 use crate::sweep::settings::settings;
 use crate::sweep::time_limit::TimeLimit;

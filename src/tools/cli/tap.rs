@@ -13,7 +13,7 @@ use elara_run::systems::System;
 use elara_scenario::{Scenario, name_hint};
 
 use crate::arguments::{OutputArguments, TraceFile, TraceFormat};
-use crate::files::{cannot_write, open_in_place};
+use crate::files::cannot_write;
 use crate::terminal::{Terminal, print_to_stderr};
 use crate::{Failure, outputs};
 
@@ -116,8 +116,7 @@ impl fmt::Debug for Capture {
 
 impl Capture {
     fn create(path: &Path) -> io::Result<Self> {
-        let mut file = open_in_place(path)?;
-        file.write_all(&pcap::header())?;
+        let file = outputs::open_capture(path)?;
         Ok(Self { path: path.to_owned(), file: Mutex::new(file), written: Mutex::new(Ok(0)) })
     }
 

@@ -1,7 +1,8 @@
 //! The logs of the programs of a run: a file for each machine, and one that merges them.
 //!
 //! Each line begins with its virtual time. The lines of a program follow the name of its machine
-//! and a `|`, and those of elara a `*`: starts, ends, faults, and the operations of a client.
+//! and a `|`, and those of elara a `*`: starts, ends, faults, and the operations of a client. The
+//! last line is elara's too, so that the checksum of the file changes no line of a program.
 
 use elara_base::node::incident::IncidentKind;
 use elara_base::node::note::NoteKind;
@@ -24,6 +25,11 @@ pub fn render(run: &RunReport) -> Vec<(String, String)> {
     let mut logs: SortedMap<Endpoint, String> = SortedMap::new();
     let mut merged = String::new();
     let width = run.overview.cluster.names.iter().map(String::len).max().unwrap_or_default();
+    let format_line = |at: Instant, writer: &str, text: &str| {
+        let seconds = at.as_nanos() / BILLION;
+        let nanos = at.as_nanos() % BILLION;
+        format!("{seconds:4}.{:06} {writer:width$} {text}\n", nanos / 1_000)
+    };
     let mut spans = run.overview.faults.iter();
 
     for event in &run.recording.trace {
@@ -44,9 +50,7 @@ pub fn render(run: &RunReport) -> Vec<(String, String)> {
 
         // Appends one line to the logs of these machines, and to the merged log.
         let mut add = |machines: &[Endpoint], (writer, text): (String, String)| {
-            let seconds = event.at.as_nanos() / BILLION;
-            let nanos = event.at.as_nanos() % BILLION;
-            let line = format!("{seconds:4}.{:06} {writer:width$} {text}\n", nanos / 1_000);
+            let line = format_line(event.at, &writer, &text);
             for &machine in machines {
                 *logs.entry(machine).or_default() += &line;
             }
@@ -65,7 +69,11 @@ pub fn render(run: &RunReport) -> Vec<(String, String)> {
     }
 
     let files = logs.into_iter().map(|(machine, log)| (words.endpoint(machine) + ".log", log));
-    files.chain([(MERGED.to_owned(), merged)]).collect()
+    let files = files.chain([(MERGED.to_owned(), merged)]);
+
+    let end = run.recording.trace.last().map_or(Instant::ZERO, |event| event.at);
+    let last_line = format_line(end, "", "* end of the log");
+    files.map(|(name, log)| (name, log + &last_line)).collect()
 }
 
 const BILLION: u64 = 1_000_000_000;

@@ -2,6 +2,7 @@
 //!
 //! The format is ten numbers, so it needs no crate. The kernel makes the frames.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
@@ -11,10 +12,12 @@ const VERSION_2_4: u32 = 0x0004_0002;
 const FRAME_MAX: u32 = 256 << 10;
 const ETHERNET: u32 = 1;
 
+/// The bytes of the header that readers ignore: once the time zone and the accuracy of timestamps.
+pub const RESERVED: Range<usize> = 8..16;
+
 /// The start of a file.
 #[must_use]
 pub fn header() -> Vec<u8> {
-    // The two zeros are the time zone and the accuracy of timestamps, which are unused.
     [MAGIC_FOR_NANOSECONDS, VERSION_2_4, 0, 0, FRAME_MAX, ETHERNET].map(u32::to_le_bytes).concat()
 }
 

@@ -49,7 +49,7 @@ pub struct CsvColumns {
 
 impl CsvColumns {
     /// The scenario, the system, the varied paths, the verdict, and each metric and coverage point
-    /// that some run has.
+    /// that some run has. The last column is left empty, for the checksum of the file.
     #[must_use]
     pub fn of(sweeps: &[SweepReport]) -> Self {
         let paths = sweeps
@@ -69,7 +69,7 @@ impl CsvColumns {
     pub fn heading(&self) -> String {
         let first = ["scenario", "system"].map(str::to_owned);
         let names = first.iter().chain(&self.paths).chain(&self.keys).chain(&self.points);
-        csv_line(names.cloned())
+        csv_line(names.cloned().chain(["checksum".to_owned()]))
     }
 
     /// The line for a [`row`] of this sweep. A metric that the run lacks is empty.
@@ -78,7 +78,7 @@ impl CsvColumns {
         let setting = sweep.assignments().map(|(_, value)| value.to_owned());
         let values = self.keys.iter().map(|key| cell(&row[key]));
         let counts = self.points.iter().map(|point| row[COVERAGE][point].as_u64().unwrap_or(0));
-        let values = values.chain(counts.map(|count| count.to_string()));
+        let values = values.chain(counts.map(|count| count.to_string())).chain([String::new()]);
         csv_line(
             [sweep.scenario.clone(), sweep.system.clone()].into_iter().chain(setting).chain(values),
         )

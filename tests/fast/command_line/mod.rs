@@ -10,6 +10,7 @@ mod cli;
 mod compare;
 #[cfg(target_os = "linux")]
 mod crash_test;
+mod edited_outputs;
 #[cfg(target_os = "linux")]
 mod first_disks;
 mod killed_shrink;

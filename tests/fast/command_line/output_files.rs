@@ -10,7 +10,7 @@ const SHRINK: &str = "shrink split.json -q --runs 1 --jobs 1 --set workload.thin
 const RECORD: &str = "split-seed-1-without-majority-quorum";
 
 /// A folder that also has a history.
-fn folder() -> TestFolder {
+pub fn folder() -> TestFolder {
     let place = TestFolder::new();
     place.write(
         "h.jsonl",
@@ -21,7 +21,7 @@ fn folder() -> TestFolder {
 }
 
 /// Asserts that a command is refused, and that it neither prints a result nor changes a file.
-fn assert_refused(place: &TestFolder, command: &str, because: &str) {
+pub fn assert_refused(place: &TestFolder, command: &str, because: &str) {
     let contents = || {
         let read = |name: String| (std::fs::read(place.path(&name)).ok(), name);
         place.files(".").into_iter().map(read).collect::<Vec<_>>()
@@ -31,7 +31,7 @@ fn assert_refused(place: &TestFolder, command: &str, because: &str) {
     assert!(contents() == before, "{command}");
 }
 
-fn assert_done(place: &TestFolder, command: &str) -> String {
+pub fn assert_done(place: &TestFolder, command: &str) -> String {
     let output = place.elara(command);
     assert_ne!(output.status.code(), Some(2), "{command}: {}", stderr(&output));
     assert_ne!(output.status.code(), Some(101), "{command}: {}", stderr(&output));
@@ -87,6 +87,7 @@ fn an_output_does_not_replace_a_file_of_the_user() {
     let place = folder();
     place.write("index.html", "<!DOCTYPE html>\n<title>Our use of elara.</title>\n");
     place.write("logo.svg", "<svg xmlns=\"http://www.w3.org/2000/svg\"></svg>\n");
+    place.write("mine.jsonl", "{\"index\":0,\"process\":1,\"type\":\"invoke\",\"f\":\"read\"}\n");
     place.write("costs.csv", "scenario,cost\n");
     place.write("n2.log", "2026-01-01 started\n");
 
@@ -101,7 +102,8 @@ fn an_output_does_not_replace_a_file_of_the_user() {
         ("run calm.json --diagram logo.svg", "--diagram would replace logo.svg"),
         ("run calm.json --trace h.jsonl", "--trace would replace h.jsonl"),
         ("run calm.json --history h.jsonl", "--history would replace h.jsonl"),
-        ("run calm.json --logs .", "n2.log, which is not a log"),
+        ("run calm.json --history mine.jsonl", "--history would replace mine.jsonl"),
+        ("run calm.json --logs .", "n2.log, which lacks the checksum"),
         ("sweep calm.json --csv costs.csv", "--csv would replace costs.csv"),
     ] {
         assert_refused(&place, command, replaced);

@@ -34,3 +34,14 @@ fn a_task_names_its_shard_once() {
 fn a_task_that_is_submitted_again_is_refused_if_the_number_of_shards_is_stated() {
     refused(&task_three("3", "1", "auto/4"), "submitted again, write --shard I/N");
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn merge_refuses_files_that_are_too_large_together_before_it_reads_one() {
+    let place = TestFolder::new();
+    // They take no room, and are not JSON.
+    for name in ["a.json", "b.json"] {
+        std::fs::File::create(place.path(name)).unwrap().set_len((2 << 30) + 1).unwrap();
+    }
+    place.refused("merge a.json b.json", "with b.json, the files are larger than 4 GiB together");
+}

@@ -290,6 +290,8 @@ fn kept_logs_have_whole_lines_with_their_times_and_the_faults_between_them() {
     folder.expect(0, &format!("{RUN} --logs logs"));
 
     let log = folder.read("logs/s1.log");
+    let (log, last) = log.trim_end().rsplit_once('\n').unwrap();
+    assert!(last.contains(" * end of the log; checksum elara:"), "{last}");
     let lines: Vec<String> =
         log.lines().map(|line| format!("{} {}", &line[3..6], line[12..].trim_start())).collect();
     let expected = [

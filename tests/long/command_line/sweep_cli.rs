@@ -14,7 +14,10 @@ use support::stderr;
 
 /// A document without the one field that differs from sweep to sweep.
 pub fn without_wall_time(text: &str) -> String {
-    text.lines().filter(|line| !line.contains("\"wall-ns\"")).collect::<Vec<_>>().join("\n")
+    // The checksum of a file covers that time too, and has a comma before it.
+    let lines =
+        text.lines().filter(|line| !line.contains("\"wall-ns\"") && !line.contains("\"checksum\""));
+    lines.map(|line| line.trim_end_matches(',')).collect::<Vec<_>>().join("\n")
 }
 
 #[test]

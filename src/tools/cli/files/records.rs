@@ -8,16 +8,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use elara_base::primitives::sorted::SortedSet;
+use crc32c::crc32c;
+use elara_base::primitives::sorted::SortedMap;
 use elara_explore::records;
 
 use crate::Failure;
 use crate::files::cannot_write;
 
-/// The records that this process has created. It may replace only those.
+/// The records that this process has created. It may replace only those, until they are edited.
 #[derive(Default)]
 pub struct Records {
-    created: Mutex<SortedSet<PathBuf>>,
+    /// The CRC of each.
+    created: Mutex<SortedMap<PathBuf, u32>>,
 }
 
 impl Records {
@@ -33,9 +35,15 @@ impl Records {
         let (path, is_new) =
             records::save(wanted, json).map_err(|error| cannot_write(wanted, &error))?;
 
-        match draft.filter(|draft| created.contains(*draft) && *draft != path) {
+        let crc = crc32c(json.as_bytes());
+        let is_own = |draft: &Path| {
+            let written = created.get(draft);
+            written.is_some_and(|&old| fs::read(draft).is_ok_and(|bytes| crc32c(&bytes) == old))
+        };
+        match draft.filter(|draft| *draft != path && is_own(draft)) {
             Some(draft) if is_new => {
                 fs::rename(&path, draft).map_err(|error| cannot_write(draft, &error))?;
+                created.insert(draft.to_owned(), crc);
                 return Ok(draft.to_owned());
             }
             Some(draft) => {
@@ -43,7 +51,7 @@ impl Records {
                 let _ = fs::remove_file(draft);
                 created.remove(draft);
             }
-            None if is_new => _ = created.insert(path.clone()),
+            None if is_new => _ = created.insert(path.clone(), crc),
             None => {}
         }
         Ok(path)
@@ -76,5 +84,19 @@ mod tests {
         // The draft equals a file that was there before, such as the input.
         assert_eq!((save_both(&folder, "shrunk", "shorter"), count()), ("a-2.json".into(), 2));
         assert_eq!(fs::read_to_string(folder.child("a.json")).unwrap(), "shrunk");
+    }
+
+    #[test]
+    fn an_edited_draft_stays() {
+        let folder = TempDir::new().unwrap();
+        let records = Records::default();
+        let wanted = folder.child("a.json");
+        for draft in ["first", "second"] {
+            assert_eq!(records.save(&wanted, draft, Some(&wanted)).unwrap(), wanted);
+        }
+
+        fs::write(&wanted, "mine").unwrap();
+        assert_eq!(records.save(&wanted, "last", Some(&wanted)).unwrap(), folder.child("a-2.json"));
+        assert_eq!(fs::read_to_string(&wanted).unwrap(), "mine");
     }
 }

@@ -89,7 +89,7 @@ pub fn stream_atomically(path: &Path, content: StreamedContent<'_>) -> Result<()
     let to_failure = |error| cannot_write(path, &error);
 
     let Destination::File(target) = Destination::of(path).map_err(to_failure)? else {
-        return open_in_place(path).and_then(|mut stream| write(&mut stream)).map_err(to_failure);
+        return open_stream(path).and_then(|mut stream| write(&mut stream)).map_err(to_failure);
     };
 
     let (temporary, mut file) = create_replacement(&target).map_err(to_failure)?;
@@ -102,10 +102,10 @@ pub fn stream_atomically(path: &Path, content: StreamedContent<'_>) -> Result<()
     })
 }
 
-/// Opens an output that can be read while it is written. A regular file is emptied.
-pub fn open_in_place(path: &Path) -> io::Result<Box<dyn Write + Send>> {
+/// Opens a stream, to append to it.
+pub fn open_stream(path: &Path) -> io::Result<Box<dyn Write + Send>> {
     Ok(match Destination::of(path)? {
-        Destination::File(file) => Box::new(File::create(file)?),
+        Destination::File(_) => return Err(io::Error::other("it is no longer a stream")),
         // A second descriptor would have its own position, and what is printed would overwrite
         // what is written.
         Destination::StandardOutput => Box::new(io::stdout()),

@@ -1,24 +1,14 @@
-//! Recognises the files that elara writes by their content, so that an output replaces only an
-//! earlier output of its own kind.
+//! The kinds of output files. An output replaces only an earlier output of its own kind.
 
-use std::fs::File;
-use std::io::{self, Read};
 use std::path::Path;
 
-use elara_report::pcap;
-use elara_scenario::SIZE_MAX;
-use serde_json::Value;
-
-use crate::shrink::CHECKPOINT_ABOUT;
-
-/// The beginning of a file that shows its kind, unless it is a scenario.
-const HEAD_BYTES: u64 = 64 << 10;
-
-/// Keys that people seldom write, and elara always does unless the scenario is a recorded failure.
-const DEFAULT_KEYS: [&str; 6] = ["about", "budget", "checks", "coverage", "expect", "ablations"];
+use crate::files::Destination;
+use crate::outputs::checksum::Syntax;
+use crate::run::has_extension;
+use crate::shrink::ShrinkArguments;
 
 /// The content type of an output file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
     Page,
     PageData,
@@ -26,81 +16,96 @@ pub enum Kind {
     Table,
     Picture,
     Trace,
+    Packets,
     History,
     Log,
-    /// The file of `shrink`.
-    Record,
+    ManPage,
+    /// The file of `shrink`, with the words for its input. A record of another input may be the
+    /// only trace of another bug, so that is another kind.
+    Record(String),
     /// The file of `--drawn`.
     Scenario,
 }
 
 impl Kind {
+    /// The kind of the file of `--report`.
+    pub fn page(path: &Path) -> Self {
+        if has_extension(path, "json") { Self::PageData } else { Self::Page }
+    }
+
+    /// The kind of the file `out` of this `shrink`. Its seed does not count, so that another one
+    /// can be tried.
+    pub fn record(arguments: &ShrinkArguments, out: &Path) -> Self {
+        let input = Path::new(&arguments.file);
+        let mut name = input.file_name().unwrap_or_default().to_string_lossy().into_owned();
+
+        // The records of a sweep have their seeds in their names. Beside the output, such a name
+        // may come from `-o *.json`, so there it counts.
+        let folder = |path| Some(Destination::file(path)?.parent()?.to_owned());
+        if folder(input) != folder(out)
+            && let Some((scenario, rest)) = name.rsplit_once("-seed-")
+        {
+            let rest = rest.trim_start_matches(|letter: char| letter.is_ascii_digit());
+            name = format!("{scenario}-seed-*{rest}");
+        }
+
+        let mut off = arguments.changes.without.clone();
+        off.sort();
+        if off.is_empty() {
+            return Self::Record(name);
+        }
+        Self::Record(format!("{name} without {}", off.join(", ")))
+    }
+
+    /// The name in checksums. If it changes, the files of earlier releases are no longer replaced.
+    pub fn name(&self) -> String {
+        match self {
+            Self::Page => "page",
+            Self::PageData => "page-data",
+            Self::Results => "results",
+            Self::Table => "table",
+            Self::Picture => "picture",
+            Self::Trace => "trace",
+            Self::Packets => "packets",
+            Self::History => "history",
+            Self::Log => "log",
+            Self::ManPage => "man-page",
+            Self::Record(input) => return format!("record of {input}"),
+            Self::Scenario => "scenario",
+        }
+        .to_owned()
+    }
+
     /// Completes "the file is not ...".
-    pub const fn noun(self) -> &'static str {
+    pub fn noun(&self) -> String {
         match self {
-            Self::Page => "a page that elara wrote",
-            Self::PageData => "the data of a page that elara wrote",
+            Self::Page => "a page",
+            Self::PageData => "the data of a page",
             Self::Results => "the result of a sweep or a crash test",
-            Self::Table => "a table of metrics that elara wrote",
-            Self::Picture => "a picture that elara drew",
-            Self::Trace => "a trace that elara wrote",
-            Self::History => "a history that elara wrote",
-            Self::Log => "a log that elara wrote",
-            Self::Record => "a recorded failure",
-            Self::Scenario => "a scenario that elara wrote",
+            Self::Table => "a table of metrics",
+            Self::Picture => "a picture",
+            Self::Trace => "a trace",
+            Self::Packets => "a packet capture",
+            Self::History => "a history",
+            Self::Log => "a log",
+            Self::ManPage => "a man page",
+            Self::Record(input) => return format!("shrunk from {input}"),
+            Self::Scenario => "a drawn scenario",
         }
+        .to_owned()
     }
 
-    /// Whether an output of this kind may replace an existing regular file. An empty file, such as
-    /// one from `mktemp`, has nothing to lose.
-    pub fn may_replace(self, path: &Path) -> io::Result<bool> {
-        let is_scenario = matches!(self, Self::Record | Self::Scenario);
-        let length = if is_scenario { SIZE_MAX } else { HEAD_BYTES };
-        let mut head = Vec::new();
-        File::open(path)?.take(length).read_to_end(&mut head)?;
-
-        let is_blank = head.trim_ascii().is_empty() && (head.len() as u64) < length;
-        Ok(is_blank || self.begins(&head))
-    }
-
-    /// Whether a file of this kind can begin with these bytes.
-    fn begins(self, head: &[u8]) -> bool {
-        let text = String::from_utf8_lossy(head);
-        let compact: String = text.split_whitespace().collect();
-        let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| compact.starts_with(prefix));
-
+    /// Where a file of this kind has its checksum.
+    pub fn syntax(&self, path: &Path) -> Syntax {
         match self {
-            Self::Page => text.starts_with("<!DOCTYPE html>") && text.contains("elara</title>"),
-            // The data of a crash test's page is its result.
-            Self::PageData => {
-                starts(&[r#"{"run":{"#, r#"{"compare":{"#, r#"{"sweep":["#, r#"{"check":{"#])
-                    || (Self::Results.begins(head) && compact.contains(r#","points":{"tested":"#))
-            }
-            // In a scenario, the value of `elara` is a number.
-            Self::Results => starts(&[r#"{"elara":""#, r#"[{"elara":""#]),
-            Self::Table => starts(&["scenario,system,"]),
-            Self::Picture => text.starts_with("<svg ") && text.contains(".ground{"),
-            Self::Trace => {
-                starts(&[r#"{"event":1,"at-ns":"#, r#"{"displayTimeUnit":"ns","traceEvents":"#])
-                    || head.starts_with(&pcap::header())
-            }
-            Self::History => starts(&[r#"{"index":0,"process":"#, "{:index0,:process"]),
-            Self::Log => is_log_line(&text),
-            Self::Record | Self::Scenario => {
-                let Ok(Value::Object(keys)) = serde_json::from_slice(head) else { return false };
-                let has = |key: &str| keys.contains_key(key);
-                let is_checkpoint =
-                    keys.get("about").is_some_and(|about| about == CHECKPOINT_ABOUT);
-                let is_drawn = self == Self::Scenario && DEFAULT_KEYS.into_iter().all(has);
-                has("elara") && (has("failure") || is_checkpoint || is_drawn)
-            }
+            Self::Page | Self::Picture => Syntax::Markup,
+            Self::History if has_extension(path, "edn") => Syntax::Edn,
+            Self::PageData | Self::Results | Self::Trace | Self::History => Syntax::Json,
+            Self::Record(_) | Self::Scenario => Syntax::Scenario,
+            Self::Table => Syntax::Csv,
+            Self::Log => Syntax::Log,
+            Self::ManPage => Syntax::Roff,
+            Self::Packets => unreachable!("a capture has its checksum in its header"),
         }
     }
-}
-
-/// Whether a text begins like `1.250000 n1 | ready` or `0.000000 * n1 starts`.
-fn is_log_line(text: &str) -> bool {
-    let mut words = text.split_whitespace();
-    let has_time = words.next().is_some_and(|time| time.parse::<f64>().is_ok());
-    has_time && words.take(2).any(|word| word == "*" || word == "|")
 }

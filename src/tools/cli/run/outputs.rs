@@ -11,6 +11,7 @@ use elara_run::report::RunReport;
 use serde::Serialize;
 
 use crate::arguments::{Format, OutputArguments, TraceFile, TraceFormat};
+use crate::outputs::Kind;
 use crate::run::Job;
 use crate::terminal::Terminal;
 use crate::{Failure, files, outputs};
@@ -39,10 +40,10 @@ pub(super) fn write_files(
 ) -> Result<(), Failure> {
     write_pictures(job, report, explanation, output)?;
     if let Some(TraceFile { path, format: TraceFormat::Events(write) }) = &output.trace {
-        files::stream_atomically(path, &|out| write(report, out))?;
+        outputs::stream(path, &Kind::Trace, &|out| write(report, out))?;
     }
     if let Some(path) = &output.plot {
-        files::write_atomically(path, &elara_report::plot::of_run(report))?;
+        outputs::write(path, &Kind::Picture, &elara_report::plot::of_run(report))?;
     }
     if let Some(folder) = &output.logs {
         let logs = elara_report::logs::render(report);
@@ -50,12 +51,13 @@ pub(super) fn write_files(
         outputs::check_logs(folder, logs.iter().map(|(name, _)| name.clone()))?;
         files::create_folder(folder)?;
         for (name, log) in logs {
-            files::write_atomically(&folder.join(name), &log)?;
+            outputs::write(&folder.join(name), &Kind::Log, &log)?;
         }
     }
     if let Some(path) = &output.history {
         let render = if has_extension(path, "edn") { history::edn } else { history::json_lines };
-        files::write_atomically(path, &render(&report.recording.history, &remarks_of(report)))?;
+        let text = render(&report.recording.history, &remarks_of(report));
+        outputs::write(path, &Kind::History, &text)?;
     }
     Ok(())
 }
@@ -73,7 +75,7 @@ fn write_pictures(
 
     let scene = Scene::around(report, explanation, output.at);
     if let Some(path) = &output.diagram {
-        files::write_atomically(path, &elara_report::diagram::render(report, &scene))?;
+        outputs::write(path, &Kind::Picture, &elara_report::diagram::render(report, &scene))?;
     }
     if let Some(path) = &output.report {
         let scenario = &job.file().to_json();
@@ -84,8 +86,9 @@ fn write_pictures(
 
 /// Writes a page, or only its data if the name of the file ends in `.json`.
 pub fn write_page(path: &Path, content: &impl Serialize) -> Result<(), Failure> {
-    let render = if has_extension(path, "json") { page::data } else { page::render };
-    files::write_atomically(path, &render(content))
+    let kind = Kind::page(path);
+    let render = if kind == Kind::PageData { page::data } else { page::render };
+    outputs::write(path, &kind, &render(content))
 }
 
 pub fn has_extension(path: &Path, expected: &str) -> bool {

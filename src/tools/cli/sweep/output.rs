@@ -15,13 +15,14 @@ use serde_json::value::{RawValue, to_raw_value};
 use crate::arguments::Format;
 use crate::arguments::sweep::{MetricsOutput, SweepOutput};
 use crate::files::StreamedContent;
+use crate::outputs::Kind;
 use crate::program::Program;
 use crate::run::write_page;
 use crate::sweep::NOTICES_MAX;
 use crate::sweep::job::Job;
 use crate::sweep::rows::RowFile;
 use crate::terminal::Terminal;
-use crate::{Failure, files};
+use crate::{Failure, outputs};
 
 /// One example run for each cause of failures, with its scene for the HTML report. The example is
 /// the shrunk run if there is one. Otherwise the failing run is repeated to record its events.
@@ -146,13 +147,14 @@ pub fn finish(
 
     let rows = || rows.expect("`open_outputs` has created it for this output");
     let json: StreamedContent<'_> = &|out| rows().write_json(reports, out);
-    let write = |path: &Option<PathBuf>, content: StreamedContent<'_>| {
-        path.as_ref().map_or(Ok(()), |path| files::stream_atomically(path, content))
+    let write = |path: &Option<PathBuf>, kind: Kind, content: StreamedContent<'_>| {
+        path.as_ref().map_or(Ok(()), |path| outputs::stream(path, &kind, content))
     };
-    let json_written = write(&output.out, json);
-    let csv_written = write(&metrics.csv, &|out| rows().write_csv(reports, out));
-    let plot_written =
-        write(&metrics.plot, &|out| out.write_all(plot::of_sweeps(reports).as_bytes()));
+    let json_written = write(&output.out, Kind::Results, json);
+    let csv_written = write(&metrics.csv, Kind::Table, &|out| rows().write_csv(reports, out));
+    let plot_written = write(&metrics.plot, Kind::Picture, &|out| {
+        out.write_all(plot::of_sweeps(reports).as_bytes())
+    });
 
     let printed = match output.format {
         Format::Text => Ok(()),

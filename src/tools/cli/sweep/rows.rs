@@ -18,9 +18,6 @@ use serde_json::value::RawValue;
 
 use crate::{Failure, files};
 
-/// The key of the rows in the document of a sweep.
-pub const ROWS_KEY: &str = "rows";
-
 /// The rows of some sweeps.
 pub struct RowFile {
     file: File,
