@@ -55,21 +55,21 @@ fn commands() -> Vec<(&'static str, Vec<Output>)> {
         ("shrink failing.json --seed SEED --runs 1", vec![("--out", JSON, Replaced), OF_PAGE]),
         ("compare short.json --seed SEED --seed 9", vec![OF_PAGE]),
         ("check h.jsonl --model register", vec![OF_PAGE]),
-        ("crash-test short.json --seed SEED --until 1ms", OF_RESULTS.to_vec()),
-        (CRASHED_COMMAND, vec![("--export", FOLDER, Refused)]),
+        (CRASH_TEST, [&OF_RESULTS[..], &[("--export", FOLDER, Refused)]].concat()),
     ]
 }
 
 /// It needs Linux.
-const CRASHED_COMMAND: &str = "crash-test --run :>x --check true --at 1";
+const CRASH_TEST: &str = "crash-test --run :>x --check true --seed SEED --at 1";
 
 /// The options that name a file which is only read.
 const INPUTS: [&str; 1] = ["run --bin"];
 
 /// The placeholders in the help that stand for no file and no folder.
 const NO_PATHS: &str = "N N|A..B J K I/N|auto TIME SECONDS MILLISECONDS SHARE STEPS WHEN FORMAT \
-    NAME NAME=VALUE PATTERN PATH=VALUE PATH=VALUE,... NODE NODE@TIME COMMAND FAULTS FAULT,... MODEL \
-    MODELS LEVEL OBJECTS VALUE CHECKER OPERATION [check:]OPERATION OPERATION:ERROR LOSS SERVER";
+    NAME NAME=VALUE PATTERN PATH=VALUE PATH=VALUE,... NODE NODE@TIME COMMAND FAULTS FAULT,... \
+    MODEL MODELS LEVEL OBJECTS VALUE CHECKER OPERATION [check:]OPERATION OPERATION:ERROR LOSS \
+    SERVER";
 
 #[test]
 fn each_option_that_names_a_file_is_tested() {
@@ -167,7 +167,7 @@ fn assert_edit_survives(place: &TestFolder, line: &str, option: &str, name: &str
 fn each_option_replaces_its_output_until_that_is_edited() {
     std::thread::scope(|scope| {
         for (line, outputs) in commands() {
-            if line == CRASHED_COMMAND && !cfg!(target_os = "linux") {
+            if line == CRASH_TEST && !cfg!(target_os = "linux") {
                 continue;
             }
             scope.spawn(move || {
