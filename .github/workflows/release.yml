@@ -74,6 +74,29 @@ jobs:
         with:
           persist-credentials: false
       - run: cargo build --release --locked --bin elara --target "$TARGET"
+        if: runner.os != 'Linux'
+      # A program needs the glibc with which it was linked, or a newer one. This image has 2.34.
+      - name: Build with the runner's Rust and the glibc of RHEL 9
+        if: runner.os == 'Linux'
+        run: |
+          # The licences are copied from the runner's own sources of the crates.
+          cargo fetch --locked
+          docker run --rm --volume "$(rustc --print sysroot):/rust:ro" --volume "$PWD:$PWD" \
+            --workdir "$PWD" almalinux:9 sh -ec "
+              dnf --quiet --assumeyes install gcc
+              PATH=/rust/bin:\$PATH cargo build --release --locked --bin elara --target $TARGET"
+      - name: Check that the program starts on RHEL 9 and Debian 12
+        if: runner.os == 'Linux'
+        run: |
+          program=$PWD/target/$TARGET/release/elara
+          # Updates of RHEL 9 have added a few newer symbols, so a start there does not show this.
+          needed=$(objdump --private-headers "$program" | grep --only-matching 'GLIBC_2[0-9.]*' |
+            sort --version-sort | tail --lines=1)
+          printf '%s\n' "$needed" GLIBC_2.34 | sort --version-sort --check=quiet ||
+            { echo "the program needs $needed"; exit 1; }
+          for image in redhat/ubi9-minimal debian:12-slim; do
+            docker run --rm --volume "$program:/elara:ro" "$image" /elara run west-coast-partition
+          done
       - name: Check that this machine makes the same runs as all others
         run: |
           for file in scenarios/west-coast-partition.json scenarios/total-power-failure.json; do
