@@ -2,9 +2,12 @@
 //!
 //! A *server* is a program that a supervisor restarts; any other program is a *node* here.
 //!
-//! A node must never exit. A server may, since its supervisor starts it again. But it must not
-//! crash, and after the faults it must not stay in a crash loop until the limit `recovery`. The
-//! recovery phase goes on until each server has been up for a while.
+//! A node must never exit, unless it is asked to stop. Then it must end in time and without an
+//! error; the simulation reports no incident if a fault explains that it does not.
+//!
+//! A server may exit, since its supervisor starts it again. But it must not crash, and after the
+//! faults it must not stay in a crash loop until the limit `recovery`. The recovery phase goes on
+//! until each server has been up for a while.
 
 use std::time::Duration;
 
@@ -15,7 +18,7 @@ use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest, Milestone, Stop};
 
-use crate::incidents::DamagedDisks;
+use crate::incidents::{DamagedDisks, violation};
 use crate::{Awaited, Checker, Property, RecoveryPhase, Verdict, Violation, ViolationKind, When};
 
 /// A server that exits within this time has failed at start-up.
@@ -177,6 +180,11 @@ impl Checker for ExitChecker {
                 if matches!(incident.kind, IncidentKind::Crash | IncidentKind::Exit) =>
             {
                 status.incident = Some((**incident).clone());
+            }
+            Fact::Incident(incident)
+                if incident.kind == IncidentKind::Overdue && !self.is_supervised =>
+            {
+                return Err(violation(event, incident));
             }
             Fact::Stopped(Stop::Exit(_)) => return self.on_exit(node, event),
             // A later fault cannot be the reason for exits that have begun before it.

@@ -39,6 +39,7 @@ impl Simulation {
     ) {
         let MessageHandle { message, size, digest } = message;
         let receiver_exists = to.index() < self.machines.len();
+        self.note_communication(from);
 
         // Looking up the type name costs a fifth of a delivery, so skip it unless it is used.
         let needs_kind = !receiver_exists
@@ -283,6 +284,7 @@ impl Simulation {
         match (content, receiver) {
             (PacketContent::Message(_), _) if is_for_orphan => {}
             (PacketContent::Message(message), _) => {
+                self.note_communication(NodeId(to.0));
                 self.deliver_input(NodeId(to.0), cause, Input::Message(NodeId(from.0), message));
             }
             (PacketContent::Hello(connection), Some(node)) => {

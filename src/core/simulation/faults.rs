@@ -188,9 +188,9 @@ impl Simulation {
         }
 
         self.faults.took_effect.entry(index).or_insert(false);
-        // A script may hold up the recovery phase, but only for faults of its own.
-        let is_late =
-            !self.faults.running_scripts.is_empty() && self.options.recovery_start() <= self.now;
+        // A script or a shutdown may hold up the recovery phase, but not for scheduled faults.
+        let start = self.options.recovery_start();
+        let is_late = start <= self.now && start < self.recovery_due();
         if self.lifecycle.is_in_recovery() || is_late {
             return;
         }

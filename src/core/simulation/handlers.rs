@@ -12,7 +12,7 @@ use elara_base::node::context::{Machine, MachineParts};
 use elara_base::node::disk::{DiskAction, DiskError, DiskTicket};
 use elara_base::node::effects::Effect;
 use elara_base::node::host::Input;
-use elara_base::node::script::RETURNED;
+use elara_base::node::script::{RETURNED, STOP_EXCUSED};
 use elara_base::node::timers::TimerKey;
 use elara_base::node::turn::{Code, begin_acting};
 use elara_base::primitives::ids::{GroupId, NodeId};
@@ -302,6 +302,9 @@ impl Simulation {
             Effect::DeclareCoveragePoint(point) => {
                 _ = self.observer.outcome.declared_coverage_points.insert(point);
             }
+            Effect::Incident(incident) if self.is_excused_exit(node, &incident) => {
+                self.reach_coverage_point(Some(node), cause, STOP_EXCUSED);
+            }
             Effect::Incident(incident) => {
                 self.record(cause, Some(node), Fact::Incident(incident));
             }
@@ -490,6 +493,8 @@ impl Simulation {
         }
 
         machine.incarnation += 1;
+        machine.started_at = self.now;
+        machine.has_communicated = false;
         machine.disk_has_failed = false;
         machine.has_seen_disk_error = false;
         machine.first_start = !machine.initialized;

@@ -139,17 +139,20 @@ impl Simulation {
     }
 
     /// Whether this phase may begin now. Since its event was queued, the phase may have begun, or a
-    /// swarm or a script may have postponed it.
+    /// swarm, a script or a shutdown may have postponed it.
     pub(super) fn is_phase_due(&self, phase: Stage) -> bool {
         let is_postponed = phase == Stage::Recovery && self.now < self.recovery_due();
         self.lifecycle.phase < phase && !is_postponed
     }
 
     /// When the recovery phase begins. It would heal the faults of a test script, so it waits for a
-    /// running script, but no longer than the limit `recovery`.
+    /// running script, but no longer than the limit `recovery`. It also waits for a shutdown that
+    /// is judged.
     pub(super) fn recovery_due(&self) -> Instant {
         let start = self.options.recovery_start();
-        if self.faults.running_scripts.is_empty() { start } else { start + self.options.recovery }
+        let has_script = !self.faults.running_scripts.is_empty();
+        let due = if has_script { start + self.options.recovery } else { start };
+        self.end_of_judged_shutdowns().map_or(due, |end| end.max(due))
     }
 
     pub(super) fn plan_recovery(&mut self) {

@@ -64,6 +64,8 @@ pub(super) struct Stopping {
     pub fault: FaultId,
     /// The delay from its end until the node starts again; `None`: not by itself.
     pub restart: Option<Duration>,
+    /// The end of its grace period.
+    pub deadline: Instant,
 }
 
 /// One fault's pause of a process.
@@ -79,6 +81,10 @@ pub(super) struct SimulatedMachine {
     pub is_up: bool,
     /// The number of processes that the machine has started.
     pub incarnation: u32,
+    /// When the last of them started.
+    pub started_at: Instant,
+    /// Whether a message has left or arrived since then.
+    pub has_communicated: bool,
     /// Whether the node has ever completed `on_start` and the recoveries that it began.
     pub initialized: bool,
     /// Whether `initialized` was false when this process started.
@@ -177,6 +183,8 @@ impl SimulatedMachine {
             id,
             is_up: false,
             incarnation: 0,
+            started_at: Instant::ZERO,
+            has_communicated: false,
             initialized: false,
             first_start: true,
             needs_boot: true,

@@ -27,7 +27,7 @@ pub enum IncidentKind {
     /// The program has ended in a way that is never acceptable. Its node stops next.
     Crash,
     /// A server has exited, which is acceptable unless it is in a crash loop. Its node stops next.
-    /// Or the program of a client has exited.
+    /// Or the shutdown of an async service has failed, or the program of a client has exited.
     Exit,
     /// A line of a server's log shows a bug, such as a panic.
     Log,
@@ -37,7 +37,8 @@ pub enum IncidentKind {
     Exception,
     /// The program of a client is killed, because its operation was given up.
     Killed,
-    /// A server that was asked to stop has used up its grace period. It is killed next.
+    /// A server or an async service that was asked to stop has used up its grace period. It is
+    /// killed next.
     Overdue,
     /// The command of the key `check` has not succeeded in time.
     Check,

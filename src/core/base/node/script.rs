@@ -19,9 +19,15 @@ pub const RETURNED: &str = "main.returned";
 pub const STOP_HANDLED: &str = "stop.handled";
 /// The coverage point of one that does not listen, and so ends at once.
 pub const STOP_UNHANDLED: &str = "stop.unhandled";
+/// The coverage point of a shutdown that has failed or hung, which another fault may explain.
+pub const STOP_EXCUSED: &str = "stop.excused";
 
 /// The start of the line in which a traced script writes an order, in JSON.
 pub const ORDER_LINE: &str = "elara-order ";
+
+/// The line with which a traced service announces its call of `HostContext::exit`. After a request
+/// to stop, that end is no failure.
+pub const EXIT_LINE: &str = "elara-exit";
 
 /// A request to the simulation. Each script numbers its own faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

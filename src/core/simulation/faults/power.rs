@@ -86,6 +86,7 @@ impl Simulation {
         if let Some(Stopping { fault, .. }) = interrupted_stop {
             self.end_span_if_all_up(Some(fault));
             self.plan_next_upgrade(fault, Duration::ZERO);
+            self.on_shutdown_over();
         }
 
         let cause = self.record(self.cause, Some(node), Fact::Stopped(stop));

@@ -6,19 +6,25 @@
 //!
 //! A process that is stopping still runs, so other faults may hit it. One that stops the node
 //! takes over from this one.
+//!
+//! The shutdown of an async service is *judged*: it must succeed within its grace period, unless
+//! another fault explains why it does not. The recovery phase waits for such a shutdown, because it
+//! would kill the process early.
 
 use std::time::Duration;
 
 use elara_base::node::INITIAL_VERSION;
 use elara_base::node::host::Input;
 use elara_base::node::incident::{Incident, IncidentKind};
+use elara_base::node::script::STOP_EXCUSED;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::{NEXT_VERSION, interned};
+use elara_base::primitives::time::Instant;
 use elara_base::trace::{Fact, Stop};
 
 use crate::faults::{FIRST_UPGRADE_STREAM, FaultId, FaultState};
-use crate::machine::Stopping;
-use crate::world::fault::{ConcreteFault, Upgrade};
+use crate::machine::{SimulatedMachine, Stopping};
+use crate::world::fault::{ConcreteFault, FaultClass, FaultRole, Upgrade};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
@@ -36,7 +42,8 @@ impl Simulation {
             return false;
         }
 
-        machine.stopping = Some(Stopping { fault, restart });
+        let deadline = self.now + grace;
+        machine.stopping = Some(Stopping { fault, restart, deadline });
         let incarnation = machine.incarnation;
         self.faults.mark_effective(fault);
         self.reopen_span(fault);
@@ -44,7 +51,7 @@ impl Simulation {
         // The request is queued, because a trigger may have interrupted the effects of this very
         // process.
         self.queue.push(self.now, QueuedEvent::StopRequest { node, incarnation });
-        self.queue.push(self.now + grace, QueuedEvent::GraceEnds { node, incarnation });
+        self.queue.push(deadline, QueuedEvent::GraceEnds { node, incarnation });
         true
     }
 
@@ -55,17 +62,74 @@ impl Simulation {
         }
     }
 
-    /// Kills a process whose grace period is over. For a real server, that is recorded as an
-    /// incident. A heal that cuts the grace period short records none.
+    /// Kills a process whose grace period is over. For a real server or a judged shutdown, that is
+    /// recorded as an incident. A heal that cuts the grace period short records none.
     pub(crate) fn on_grace_over(&mut self, node: NodeId, incarnation: u32) {
-        if self.options.host.is_supervised
-            && let Some(cause) = self.cause_of_stop(node, incarnation)
-        {
+        let Some(cause) = self.cause_of_stop(node, incarnation) else { return };
+        if self.is_shutdown_excused(node) {
+            self.reach_coverage_point(Some(node), cause, STOP_EXCUSED);
+        } else if self.options.host.is_supervised || self.options.host.has_tasks {
             let text = "it still runs at the end of its grace".to_owned();
             let incident = Incident::new(IncidentKind::Overdue, text.clone(), text);
             self.record(cause, Some(node), Fact::Incident(Box::new(incident)));
         }
         self.kill_if_stopping(node, incarnation);
+    }
+
+    /// Notes that a message leaves or reaches this machine, unless it is a client's.
+    #[inline]
+    pub(crate) fn note_communication(&mut self, node: NodeId) {
+        if let Some(machine) = self.machines.get_mut(node.index()) {
+            machine.has_communicated = true;
+        }
+    }
+
+    /// Whether an async service is shutting down, and no other fault can explain a failure or a
+    /// delay. Any since the start of its process can: it may have left a connection half-open. But
+    /// a process that has not communicated knows only the faults of its own machine.
+    fn is_shutdown_judged(&self, node: NodeId) -> bool {
+        let machine = &self.machines[node.index()];
+        let Some(Stopping { fault, .. }) = machine.stopping else { return false };
+
+        let has_other_fault = (0..).zip(&self.faults.spans).any(|(other, span)| {
+            let traits = span.fault.traits();
+            let is_own = traits.class != FaultClass::Network && span.nodes.contains(&node);
+            other != fault
+                && span.to > machine.started_at
+                && traits.role != FaultRole::Repair
+                && (is_own || machine.has_communicated)
+        });
+        // A node may have exited because of a fault that is long over.
+        let is_missing = |other: &SimulatedMachine| !other.is_up && other.stopped_by != Some(fault);
+        let lacks_peer = machine.has_communicated && self.machines.iter().any(is_missing);
+        self.options.host.has_tasks && !has_other_fault && !lacks_peer
+    }
+
+    /// Whether this is the failed shutdown of an async service, and a fault explains it. None
+    /// explains a crash, such as a panic.
+    pub(crate) fn is_excused_exit(&self, node: NodeId, incident: &Incident) -> bool {
+        incident.kind == IncidentKind::Exit && self.is_shutdown_excused(node)
+    }
+
+    fn is_shutdown_excused(&self, node: NodeId) -> bool {
+        self.options.host.has_tasks
+            && self.machines[node.index()].stopping.is_some()
+            && !self.is_shutdown_judged(node)
+    }
+
+    /// The first time at which all judged shutdowns are over, if there is one.
+    pub(crate) fn end_of_judged_shutdowns(&self) -> Option<Instant> {
+        let judged = self.machines.iter().filter(|machine| self.is_shutdown_judged(machine.id));
+        let last = judged.filter_map(|machine| Some(machine.stopping?.deadline)).max()?;
+        Some(last + Duration::from_nanos(1))
+    }
+
+    /// Lets the recovery phase begin, if it has only waited for a shutdown that has now ended.
+    pub(super) fn on_shutdown_over(&mut self) {
+        let is_late = self.options.recovery_start() <= self.now && !self.lifecycle.is_in_recovery();
+        if self.options.host.has_tasks && is_late {
+            self.plan_recovery();
+        }
     }
 
     /// Kills a process that has been asked to stop, if it still runs.
@@ -89,13 +153,14 @@ impl Simulation {
     /// supervisor.
     pub(crate) fn finish_stop(&mut self, node: NodeId, cause: u64, stop: Stop) {
         let stopping = self.machines[node.index()].stopping.take();
-        let Stopping { fault, restart } = stopping.expect("the process has been asked to stop");
+        let Stopping { fault, restart, .. } = stopping.expect("the process has been asked to stop");
         self.with_cause(cause, |simulation| simulation.stop_node(node, stop, Some(fault)));
 
         if let Some(delay) = restart {
             self.restart_at(node, self.now + delay);
         }
         self.plan_next_upgrade(fault, restart.unwrap_or_default());
+        self.on_shutdown_over();
     }
 
     /// Schedules the next node of a rolling upgrade: after `delay`, in which the current node
