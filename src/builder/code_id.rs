@@ -3,6 +3,8 @@
 use std::any::TypeId;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use elara_sandbox::captures::scalar_of;
+
 /// Identifies a function of the user within this process. Functions with equal ids behave alike.
 #[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -10,9 +12,9 @@ pub struct CodeId {
     pub(crate) of_type: TypeId,
     /// Tells apart the values of that type, if it has several: the address of a function, or a new
     /// number for each closure that captures variables, because those cannot be compared.
-    pub instance: Option<usize>,
-    /// What it captures, if that is a single number, flag or reference to a constant.
-    pub scalar: Option<u64>,
+    pub(crate) instance: Option<usize>,
+    /// What it captures, if that can be compared with another process.
+    pub(crate) scalar: Option<u64>,
 }
 
 impl CodeId {
@@ -20,10 +22,14 @@ impl CodeId {
     pub fn of<F: 'static>(function: &F) -> Self {
         static INSTANCES: AtomicUsize = AtomicUsize::new(0);
         let instance = (size_of::<F>() > 0).then(|| INSTANCES.fetch_add(1, Ordering::Relaxed));
-        Self {
-            of_type: TypeId::of::<F>(),
-            instance,
-            scalar: elara_sandbox::captures::scalar_of(function),
-        }
+        let scalar = if instance.is_none() { Some(0) } else { scalar_of(function) };
+        Self { of_type: TypeId::of::<F>(), instance, scalar }
+    }
+
+    /// Identifies the function in any process of this program; `None` if what it captures cannot be
+    /// compared.
+    #[must_use]
+    pub fn across_processes(&self) -> Option<(TypeId, u64)> {
+        Some((self.of_type, self.scalar?))
     }
 }

@@ -66,10 +66,10 @@ async fn ask(operation: Operation) -> io::Result<Value> {
     Ok(if number == 0 { Value::Nil } else { Value::Int(number) })
 }
 
-/// redb calls `std::fs` itself, so it must be traced. A traced service captures no variable.
-fn cluster<const IS_DURABLE: bool>() -> elara_tokio::Cluster {
-    elara_tokio::service(async |_| {
-        Ok(serve(if IS_DURABLE { Durability::Immediate } else { Durability::None }).await?)
+/// redb calls `std::fs` itself, so it must be traced.
+fn cluster(is_durable: bool) -> elara_tokio::Cluster {
+    elara_tokio::service(async move |_| {
+        Ok(serve(if is_durable { Durability::Immediate } else { Durability::None }).await?)
     })
     .client(&["read", "write"], async |_, operation| ask(operation).await)
     .traced()
@@ -78,7 +78,7 @@ fn cluster<const IS_DURABLE: bool>() -> elara_tokio::Cluster {
 
 #[test]
 fn committed_transactions_survive() {
-    cluster::<true>().expect_ok(1..=4);
+    cluster(true).expect_ok(1..=4);
 }
 
 /// Power fails at the first disk operation of a transaction, in the next run at the second one, and
@@ -87,7 +87,7 @@ fn committed_transactions_survive() {
 fn power_may_fail_at_any_disk_operation() {
     for operation in 1..=20 {
         let when = format!(r#""at": "0.2s", "upon": {{ "disk-operation": {operation} }}"#);
-        let cluster = cluster::<true>()
+        let cluster = cluster(true)
             .nodes(1)
             .set("nemesis=[]")
             .set(format!(r#"faults=[{{ {when}, "power-failure": "n1", "restart": "0.1s" }}]"#))
@@ -98,11 +98,11 @@ fn power_may_fail_at_any_disk_operation() {
 
 #[test]
 fn its_runs_can_be_repeated() {
-    repeated::expect_the_same_run_elsewhere(cluster::<true>());
+    repeated::expect_the_same_run_elsewhere(cluster(true));
 }
 
 #[test]
 #[should_panic(expected = "was acknowledged (linearizability)")]
 fn without_durability_they_are_lost() {
-    cluster::<false>().expect_ok(1..=4);
+    cluster(false).expect_ok(1..=4);
 }

@@ -8,6 +8,7 @@
 pub mod address;
 pub mod connection;
 pub mod halves;
+pub mod notes;
 pub mod orphan;
 pub mod packet;
 pub mod segment;

@@ -259,6 +259,17 @@ impl Kernel {
         self.network.listens_on(port)
     }
 
+    /// Records the program's reads, writes and closes of TCP sockets from now on, if the run keeps
+    /// a trace. An explanation then shows requests in place of packets.
+    pub fn record_sockets(&self, machine: &Machine<'_>) {
+        self.network.record_sockets(machine);
+    }
+
+    /// Adds those of the last turn to the trace. Its packets must have been sent.
+    pub fn note_sockets(&self, machine: &mut Machine<'_>) {
+        self.network.note_sockets(machine);
+    }
+
     /// The path of the first regular file that the program has changed in the node's memory, as in
     /// `/tmp`, and not on its disk.
     #[must_use]

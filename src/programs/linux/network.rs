@@ -27,9 +27,11 @@ mod unix;
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use elara_base::node::context::Machine;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
+use elara_tcp::notes::SocketNotes;
 use elara_tcp::orphan::OrphanedConnection;
 use elara_tcp::packet::IpPayload;
 pub use elara_tcp::packet::Packet;
@@ -180,6 +182,16 @@ impl Network {
 
         let payloads = udp.into_iter().chain(tcp).flatten();
         payloads.flat_map(|payload| frames_of(&Packet(payload), [self.host.node; 2]))
+    }
+
+    pub fn record_sockets(&self, machine: &Machine<'_>) {
+        self.tcp.borrow_mut().notes = SocketNotes::of(self.host, machine);
+    }
+
+    pub fn note_sockets(&self, machine: &mut Machine<'_>) {
+        if let Some(notes) = &mut self.tcp.borrow_mut().notes {
+            notes.flush(machine);
+        }
     }
 
     /// Takes the packets for other nodes, at the end of a turn.

@@ -100,6 +100,10 @@ impl Actions {
         self.0[signal as usize - 1]
     }
 
+    pub fn has_handler(&self, signal: i32) -> bool {
+        self.disposition(signal) == Disposition::Handle
+    }
+
     /// A new program has no handlers, but ignores what the old one has ignored.
     pub fn on_exec(&mut self) {
         for action in &mut self.0 {

@@ -38,7 +38,7 @@ pub(crate) type GuestContext<'a> = PartContext<'a, ProgramMessage, Timer>;
 
 /// The shortest delay of a timer. Time must pass between two turns, also if a deadline is due
 /// already.
-const DELAY_MIN: Duration = Duration::from_micros(1);
+pub(crate) const DELAY_MIN: Duration = Duration::from_micros(1);
 
 /// Takes the connections of the programs that have ended, from the memory of their machine.
 pub(crate) fn take_orphans(memory: Option<&PageCache>) -> Vec<Box<dyn Orphan<ProgramMessage>>> {
@@ -50,7 +50,7 @@ pub(crate) fn take_orphans(memory: Option<&PageCache>) -> Vec<Box<dyn Orphan<Pro
 pub(crate) struct Guest {
     kernel: Option<Kernel>,
     /// Whether it has been asked to stop.
-    is_stopping: bool,
+    pub is_stopping: bool,
     pub output: Output,
     last_words: RecentErrors,
     pub output_lines: LineBuffer,
@@ -125,11 +125,11 @@ impl Guest {
         }
     }
 
-    /// Asks the program to stop, with `SIGTERM`. A turn must follow.
-    pub fn request_stop(&mut self) {
+    /// Asks the program to stop, with the signal of this name. A turn must follow.
+    pub fn request_stop(&mut self, signal: &str) {
         self.is_stopping = true;
         if let Some(kernel) = &mut self.kernel {
-            kernel.send_signal(None, "SIGTERM");
+            kernel.send_signal(None, signal);
         }
     }
 
@@ -180,6 +180,7 @@ impl Guest {
             ctx.send(to, ProgramMessage::Packet(packet));
         }
         if let Some(kernel) = &self.kernel {
+            kernel.note_sockets(ctx.machine());
             if kernel.has_starved_a_thread() {
                 ctx.cover(THREAD_STARVED);
             }

@@ -48,6 +48,7 @@ impl ProgramHost {
             topology: (config.workload() == BROADCAST.name).then(|| config.word("topology")),
             service_delay: config.duration_range("service-delay"),
             decode_view: None,
+            settings: None,
         };
         settings.host()
     }

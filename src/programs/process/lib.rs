@@ -11,6 +11,7 @@
 //! - [`program`]: the node. It runs the program on the kernel of `elara-linux`. [`command`]: how it
 //!   is started.
 //!   [`last_words`]: why it has ended.
+//! - [`remote_machine`]: a service's access to its machine. [`worker`]: the choice of its runtime.
 //! - [`servers`]: real servers, which speak their own protocols, with their set-up and their
 //!   clients. `guest`: the running program, in a node, a server or a client.
 //! - [`services`]: the key-value stores and the timestamp oracle that programs can use.
@@ -36,12 +37,14 @@ pub mod names;
 pub mod operations;
 pub mod program;
 pub mod protocol;
+pub mod remote_machine;
 pub mod servers;
 pub mod services;
 pub mod source;
 pub mod systems;
 mod test_output;
 pub mod topology;
+pub mod worker;
 
 pub use elara_linux::{
     Kernel, KernelTurn, Launch, StartError, address_of, catch_host_error, check_machine,

@@ -1,12 +1,14 @@
-//! The lines in which a service on tokio gets the operations of clients, and replies to them.
+//! The lines in which a service on tokio gets the operations of clients and other inputs, and
+//! replies to them.
 //!
-//! Both ends are elara's own code, so the lines are short JSON arrays that begin with the reply
-//! token. A Maelstrom message would take longer to write and to parse than many operations take.
+//! Both ends are elara's own code, so the lines are short JSON arrays. A Maelstrom message would
+//! take longer to write and to parse than many operations take.
 
 use elara_base::history::{Operation, Value};
-use elara_base::node::{Reply, ReplyToken, Request};
-use elara_base::primitives::ids::NodeId;
+use elara_base::node::{Reply, ReplyToken};
+use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::primitives::names::interned;
+use serde::{Deserialize, Serialize};
 
 use crate::protocol::excerpt;
 
@@ -16,17 +18,35 @@ const REPLY: &str = "elara-reply ";
 /// The start of a line with a view of the service's state, in JSON.
 pub const VIEW: &str = "elara-view ";
 
-/// The line for a request.
-#[must_use]
-pub fn encode_request(Request { token, operation, .. }: &Request) -> String {
-    serde_json::to_string(&(token.client, token.attempt, operation)).expect("it is plain data")
+/// The start of a line with a [`ServiceReport`], in JSON.
+pub(crate) const REPORT: &str = "elara-report ";
+
+/// A line from elara to a service.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum ServiceInput {
+    /// The client and the attempt of a [`ReplyToken`], and the request that it answers.
+    Request(u32, u64, RequestId, Operation),
+    /// The fault with this number drops a handler at this chance.
+    Cancel(u32, u64),
+    /// The fault with this number has ended.
+    FaultEnded(u32),
+    /// It has got a signal to stop, so it ends with its last task.
+    Stopping,
+    /// Its function has returned after that signal, so it ends now.
+    End,
 }
 
-/// The request in a line; `None` if it is not one.
-#[must_use]
-pub fn decode_request(line: &str) -> Option<(ReplyToken, Operation)> {
-    let (client, attempt, operation) = serde_json::from_str(line).ok()?;
-    Some((ReplyToken { client, attempt }, operation))
+/// An effect that a service has had on its [machine](crate::remote_machine).
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum ServiceReport {
+    Covered(String),
+    Cancelled {
+        fault: u32,
+        request: RequestId,
+        nth: u64,
+    },
+    /// An effect that cannot leave its process.
+    Unsupported,
 }
 
 /// The line for a reply. It also begins with a line break, because the service may have written a

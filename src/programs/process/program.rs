@@ -6,6 +6,7 @@
 
 pub(crate) mod output;
 mod routing;
+mod service;
 mod setup;
 
 use std::any::Any;
@@ -24,7 +25,7 @@ use elara_base::node::kernel::{KernelHooks, Orphan};
 use elara_base::node::{self, Detached, Node, ReplyToken, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::LocalTime;
 use elara_base::system::SystemConfig;
 use elara_base::words::count_of;
@@ -32,12 +33,13 @@ use elara_base::words::log_lines::masked;
 use elara_linux::{OutputStream, Packet, PageCache, ProgramEnd, StartError};
 use elara_tcp::orphan::CarriesPacket;
 
-use crate::command;
 use crate::guest::{Guest, take_orphans};
 use crate::names::NodeNames;
+pub use crate::program::service::PANIC_EXIT_CODE;
 use crate::program::setup::{FirstStages, Stage};
 use crate::protocol::{Message, Protocol, excerpt};
 use crate::services::Services;
+use crate::{command, worker};
 
 /// The environment variable of a service that is 1 if `cpu.fifo-tasks` is set.
 pub const FIFO_TASKS: &str = "ELARA_FIFO_TASKS";
@@ -60,6 +62,8 @@ pub struct ProgramSettings {
     pub service_delay: (Duration, Duration),
     /// Reads the views of its state that a service publishes. Without it, they are ignored.
     pub decode_view: Option<DecodeView>,
+    /// The values of a service's settings. It gets them with the message `init`.
+    pub settings: Option<serde_json::Value>,
 }
 
 impl ProgramSettings {
@@ -74,6 +78,7 @@ impl ProgramSettings {
             topology: None,
             service_delay: Default::default(),
             decode_view: None,
+            settings: None,
         }
     }
 
@@ -144,6 +149,10 @@ struct Program {
     failure: Option<&'static str>,
     /// The latest view of its state that it has published.
     view: Option<Box<dyn Any>>,
+    /// The faults `cancel` that it has been told of, until they end.
+    cancellations: SortedSet<u32>,
+    /// Whether it has called `HostContext::exit`.
+    has_announced_exit: bool,
 }
 
 /// A message between two programs.
@@ -234,6 +243,8 @@ impl Program {
             sent: 0,
             failure: None,
             view: None,
+            cancellations: SortedSet::new(),
+            has_announced_exit: false,
         }
     }
 
@@ -248,7 +259,12 @@ impl Program {
         let mut handled = Ok(());
         for (stream, line) in turn.in_order() {
             match stream {
-                OutputStream::Errors => ctx.log(line),
+                OutputStream::Errors => {
+                    if self.is_service() {
+                        worker::watch(line);
+                    }
+                    ctx.log(line);
+                }
                 // `elara-sdk` and `elara-tokio` write an empty line before each of their own.
                 OutputStream::Output if line.trim().is_empty() => {}
                 OutputStream::Output => {
@@ -260,22 +276,26 @@ impl Program {
         if let Err(breach) = handled {
             return self.reject(&breach, ctx);
         }
-        if let Some(end) = turn.end {
+        if let Some(end) = turn.end.or_else(|| self.deadlock()) {
             self.on_end(&end, ctx);
         }
     }
 
     /// Stops the node after its program has ended.
     fn on_end(&mut self, end: &ProgramEnd, ctx: &mut Context<'_, Self>) {
-        if self.guest.is_shutdown(end) {
+        if self.has_shut_down(end) {
             return self.guest.shut_down(end, ctx);
         }
 
         let nodes: Vec<String> = ctx.nodes().map(|node| self.settings.names.name(node)).collect();
-        let (crash, has_disk_error) = self.guest.finish(end, &nodes);
+        let (mut crash, has_disk_error) = self.guest.finish(end, &nodes);
         // To exit is a correct reaction to a failed write or sync.
         if has_disk_error {
             return ctx.stop(interned(&format!("after a disk error, {}", crash.text)));
+        }
+        if self.is_service() {
+            self.check_start(end, &crash.text);
+            crash.kind = self.kind_of_end(end);
         }
         self.crash(crash, ctx);
     }
@@ -297,7 +317,7 @@ impl Program {
 
     /// Stops a program that has broken the protocol. `breach` is a clause about it.
     fn reject(&mut self, breach: &str, ctx: &mut Context<'_, Self>) {
-        if self.settings.protocol == Protocol::Service {
+        if self.is_service() {
             // No checker of the protocol watches a service.
             return self.fail(&format!("it {breach}"), ctx);
         }
@@ -346,13 +366,20 @@ impl Node for Program {
         drop(shared);
 
         let host_names = ctx.nodes().map(|node| self.settings.names.name(node)).collect();
-        let launch = command::launch_node(&self.settings.command, self.id, host_names, page_cache);
+        let mut launch =
+            command::launch_node(&self.settings.command, self.id, host_names, page_cache);
+        if worker::is_needed() {
+            launch.environment.push(format!("{}=1", worker::WORKER));
+        }
         match Guest::start(launch, ctx) {
             Ok(guest) => self.guest = guest,
             Err(StartError::Disk(error)) => {
                 return ctx.stop(interned(&format!("its files cannot be read: {error}")));
             }
             Err(StartError::Program(reason)) => return self.fail(&reason, ctx),
+        }
+        if let Some(kernel) = self.guest.kernel().filter(|_| self.is_service()) {
+            kernel.record_sockets(ctx.machine());
         }
         self.send_init(ctx);
     }
@@ -393,7 +420,11 @@ impl Node for Program {
     }
 
     fn on_stop(&mut self, ctx: &mut Context<'_, Self>) {
-        self.guest.request_stop();
+        if self.is_service() {
+            self.stop_service(ctx);
+        } else {
+            self.guest.request_stop("SIGTERM");
+        }
         self.take_turn(None, ctx);
     }
 
@@ -415,7 +446,14 @@ impl KernelHooks<Self> for Program {
         order: InterventionOrder,
         ctx: &mut Context<'_, Self>,
     ) {
-        self.guest.intervene(fault, order, |_, _| unreachable!("only servers get commands"), ctx);
+        if !self.pass_cancellation(fault, order) {
+            self.guest.intervene(
+                fault,
+                order,
+                |_, _| unreachable!("only servers get commands"),
+                ctx,
+            );
+        }
         self.take_turn(None, ctx);
     }
 

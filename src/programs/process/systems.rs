@@ -21,6 +21,7 @@ use elara_workloads::Workload;
 use crate::call_notes::with_call_notes;
 use crate::hosts::{self, ProgramHost};
 use crate::inputs::with_inputs;
+use crate::worker::with_worker_if_needed;
 use crate::{catch_host_error, first_disks, inputs, source, uncontrolled_sources};
 
 impl System for ProgramHost {
@@ -43,7 +44,7 @@ impl System for ProgramHost {
 
         let scenario = planned.scenario;
         let folder = scenario.system.deployment.as_ref().map_or("", |servers| &servers.folder);
-        let checked_run = || check_programs(planned).and_then(|()| run());
+        let checked_run = || check_programs(planned).and_then(|()| with_worker_if_needed(run));
         let recorded_run = || with_inputs(scenario.inputs.as_ref(), folder.as_ref(), checked_run);
         let (((result, inputs), host_error), usage) =
             measure_usage(|| catch_host_error(recorded_run));

@@ -2,9 +2,14 @@
 
 mod files;
 mod network;
+mod processes;
 mod refusals;
+mod requests;
+mod shutdown;
 mod threads;
+mod values;
 mod views;
+mod worker;
 
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -17,12 +22,15 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::{Instant, SystemTime};
 
-use elara_tokio::{Cluster, HostContext, Value, service};
+use elara_tokio::claims::cover;
+use elara_tokio::{Cluster, Fault, HostContext, Result, Value, service};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};
 
-use crate::common::{MILLISECOND, expect_violation, failure_of, run, violation_message};
+use crate::common::{
+    MILLISECOND, SECOND, expect_failure, expect_violation, failure_of, run, violation_message,
+};
 
 /// Two nodes without faults. Each executes `check`, and then reaches the coverage point `done`.
 fn cluster(check: impl AsyncFn(HostContext) -> io::Result<()> + Send + Sync + 'static) -> Cluster {

@@ -5,11 +5,9 @@ use std::{panic, thread};
 
 use elara_base::node::backtrace::own_frames;
 use elara_base::node::hosted::panic_text;
+use elara_process::program::PANIC_EXIT_CODE;
 
 use crate::panics::remedy;
-
-/// The exit code of a Rust program whose main thread panics.
-const PANIC_EXIT_CODE: i32 = 101;
 
 /// Makes each later panic, in any task or thread, print its backtrace and end the process.
 /// `RUST_BACKTRACE` would also slow down each error of `anyhow`.
@@ -24,6 +22,6 @@ pub(super) fn exit_at_panics() {
 
         let frames = own_frames(&Backtrace::force_capture().to_string());
         eprintln!("stack backtrace:\n  {}", frames.join("\n  "));
-        std::process::exit(PANIC_EXIT_CODE);
+        std::process::exit(PANIC_EXIT_CODE.into());
     }));
 }

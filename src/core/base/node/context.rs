@@ -401,6 +401,12 @@ impl<'a> Machine<'a> {
         self.effects.push(Effect::DeclareCoveragePoint(name));
     }
 
+    /// The fault points that fire now. Unlike [`fault_point`](Self::fault_point), it covers none.
+    #[doc(hidden)]
+    pub fn firing_fault_points(&self) -> impl Iterator<Item = &'static str> {
+        self.fault_points.iter().map(|(_, name)| *name)
+    }
+
     /// Adds the note of a socket to the trace, if one is kept. The limit on the notes of a handler
     /// does not apply, because a gap would falsify the stream. The caller has a limit of its own.
     #[doc(hidden)]

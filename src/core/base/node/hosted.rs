@@ -17,6 +17,7 @@
 use std::any::Any;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::OnceLock;
 
 use scoped_tls_hkt::{ReborrowMut, scoped_thread_local};
 
@@ -39,6 +40,16 @@ thread_local! {
 #[doc(hidden)]
 pub fn delegate_to(delegate: Delegate) {
     DELEGATE.set(Some(delegate));
+}
+
+/// Set in a process that is itself a node.
+static DELEGATE_OF_PROCESS: OnceLock<Delegate> = OnceLock::new();
+
+/// Lets [`Machine::current`] work on all threads of this process, which is a node on elara's
+/// kernel. `delegate` enters a machine, and calls its argument there.
+#[doc(hidden)]
+pub fn delegate_process_to(delegate: Delegate) {
+    DELEGATE_OF_PROCESS.get_or_init(|| delegate);
 }
 
 /// Calls `run` on the thread of the handler.
@@ -97,7 +108,7 @@ impl Machine<'_> {
     /// # Panics
     /// If no handler has [entered](Self::enter) the code, or if `run` itself calls this.
     pub fn current<R>(run: impl FnOnce(&mut Machine<'_>) -> R) -> R {
-        match DELEGATE.get() {
+        match DELEGATE.get().or_else(|| DELEGATE_OF_PROCESS.get().copied()) {
             Some(delegate) => delegated(delegate, run),
             None => with_entered(run),
         }

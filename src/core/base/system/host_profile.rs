@@ -183,10 +183,12 @@ impl HostProfile {
             FaultKind::KillProcess | FaultKind::Execute => self.is_supervised,
             // The command runs on the administrator's machine.
             FaultKind::Administer => self.has_client_programs,
-            // The code of a node asks the simulator for them, which another process cannot do.
-            FaultKind::FaultPoint => !self.has_processes,
-            // elara must own the future of the handler, or the client of the store.
-            FaultKind::Cancel | FaultKind::PutError => self.has_tasks && !self.has_processes,
+            // A node asks for them through `Machine`, so it must be linked with elara.
+            FaultKind::FaultPoint => self.has_tasks || !self.has_processes,
+            // elara must own the future of the handler.
+            FaultKind::Cancel => self.has_tasks,
+            // Another process cannot call a store.
+            FaultKind::PutError => self.has_tasks && !self.has_processes,
             FaultKind::Action => self.can_be_stepped(),
             FaultKind::Partition
             | FaultKind::Link

@@ -45,7 +45,7 @@ pub enum Fault {
     /// store may also be sent twice, as the client of S3 does after an error.
     Call,
     /// The handler of a client's operation is dropped at an `await`, as hyper and tonic drop it
-    /// when their client has gone. Only async services that are not traced can get this.
+    /// when their client has gone. Only async services can get this.
     Cancellation,
 }
 
@@ -142,7 +142,7 @@ impl Description {
 
         if self.survives_fault(Fault::Cancellation) && !self.is_exposed_to(Fault::Cancellation) {
             let problem = "it survives Fault::Cancellation, but only the `client` function of an \
-                async service that is not traced can be cancelled";
+                async service can be cancelled";
             let fix = "leave `Fault::Cancellation` out of `survives`";
             return Err((problem.to_owned(), fix.to_owned()));
         }

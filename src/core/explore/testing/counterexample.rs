@@ -8,6 +8,8 @@ use std::path::Path;
 use std::time::{Duration, Instant as WallClock};
 
 use elara_base::command_line::quoted;
+use elara_base::system::OptionKind;
+use elara_base::system::survived::Fault;
 use elara_checkers::PANIC;
 use elara_run::RunError;
 use elara_run::report::RunReport;
@@ -199,8 +201,15 @@ fn write(record: &ScenarioFile, name: &str) -> Result<String, String> {
 /// A clause that says how to run a record.
 pub(super) fn replay_hint(system: &dyn System, record: &Scenario, file: &str) -> String {
     // The scenario of a program names it, so elara's own command line can run it. But that knows
-    // neither the invariants nor the scripts of a test.
-    let is_plain = system.invariants().is_empty() && system.description().other_hosts.is_empty();
+    // nothing that a test declares, such as invariants, scripts and settings.
+    let description = system.description();
+    let is_plain = system.invariants().is_empty()
+        && description.other_hosts.is_empty()
+        && description.ablations.is_empty()
+        && description.fault_points.is_empty()
+        && !description.survives_fault(Fault::Cancellation)
+        && (!description.host.has_tasks
+            || description.options.iter().all(|option| option.kind == OptionKind::Command));
     let is_program = !record.system.commands().is_empty();
     let is_for_elara = record.system.description.ships_with_elara || (is_program && is_plain);
 

@@ -193,7 +193,7 @@ pub fn fault_points(json: &Json, system: &Description) -> Decoded<Vec<&'static s
     let hint = if system.host.can_have(FaultKind::FaultPoint) {
         "your own cluster declares them with `.fault_point(NAME)`"
     } else {
-        "only Rust nodes and async services that are not traced can have them"
+        "only Rust nodes and async services can have them"
     };
     Err(Problem::at(json, format!("{} has no fault points", system.name)).hint(hint))
 }
@@ -300,7 +300,7 @@ pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>
         Intervention::PauseProcess(_) | Intervention::PauseThread(_) => ("real processes", "pause"),
         Intervention::KillProcess(_) => ("real servers", "crash"),
         Intervention::Execute(_) => ("real servers", "damage"),
-        Intervention::Cancel(_) => ("the `client` function of an untraced async service", "crash"),
+        Intervention::Cancel(_) => ("the `client` function of an async service", "crash"),
         Intervention::FailPut(_) => ("an async service with a store", "drop-message"),
     };
     let hint = if service_fault.is_some() {

@@ -35,6 +35,8 @@ pub(super) fn find(call: &Call<'_>, path: &[&str]) -> Option<Generated> {
             names.extend(call.kernel.processes.keys().map(Pid::to_string));
             Some(Generated::Directory(names))
         }
+        // It is not listed, because Linux lacks it.
+        ["proc", "elara"] => Some(Generated::File(machine::state(call).into())),
         ["proc", "self"] => Some(Generated::Link(call.pid.to_string().into())),
         ["proc", "thread-self"] => {
             Some(Generated::Link(format!("{}/task/{}", call.pid, call.tid).into()))

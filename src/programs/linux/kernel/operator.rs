@@ -72,6 +72,14 @@ impl Kernel {
         }
     }
 
+    /// The first of `SIGTERM` and `SIGINT` for which the first process has a handler.
+    #[must_use]
+    pub fn handled_stop_signal(&self) -> Option<&'static str> {
+        let actions = &self.processes.get(&self.first_process)?.actions;
+        let mut signals = [Signal::SIGTERM, Signal::SIGINT].into_iter();
+        signals.find(|&signal| actions.has_handler(signal as i32)).map(Signal::as_str)
+    }
+
     /// Resets the connections to other nodes. Returns their number.
     pub fn reset_connections(&mut self) -> u64 {
         self.network.reset_connections()

@@ -13,7 +13,7 @@ use crate::epoll::Epoll;
 use crate::kernel::Kernel;
 use crate::network::Socket;
 use crate::pipes::PipeEnd;
-use crate::processes::{Process, ThreadState};
+use crate::processes::{Process, Thread, ThreadState};
 use crate::table;
 use crate::wait_queue::WaitQueue;
 
@@ -100,6 +100,23 @@ impl Kernel {
             all.remove(&Awaited::Child);
         }
         all.iter().take(NAMED_MAX).map(Awaited::noun).collect()
+    }
+
+    /// Whether each thread waits for another one without a timeout, and no signal can end that.
+    #[must_use]
+    pub fn is_deadlocked(&self) -> bool {
+        let waits_for_thread = |thread: &Thread| match &thread.state {
+            ThreadState::Blocked { request, wait, .. } => {
+                wait.deadline.is_none()
+                    && table::name(request) == Some("futex")
+                    && !self.process(thread.process).is_stopped
+            }
+            _ => false,
+        };
+        self.threads.values().all(waits_for_thread)
+            && self.runnable_threads().next().is_none()
+            && self.next_timer().is_none()
+            && self.handled_stop_signal().is_none()
     }
 
     /// The sockets and pipes that end a wait, directly or through `epoll`.

@@ -19,10 +19,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::ErrorKind;
 use std::rc::Rc;
 
+use elara_base::node::note::SocketUse;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
 use elara_tcp::connection::Phase;
+use elara_tcp::notes::SocketNotes;
 use elara_tcp::orphan::{Closing, OrphanedConnection};
 use elara_tcp::packet::{IpPayload, Packet};
 use elara_tcp::segment::{Content, TcpSegment};
@@ -55,6 +57,8 @@ pub(super) struct Tcp {
     output: Vec<(NodeId, Packet)>,
     /// During a capture: copies of the packets within the node.
     pub captured: Option<Vec<IpPayload>>,
+    /// The program's uses of its sockets, if they are recorded.
+    pub notes: Option<SocketNotes>,
 }
 
 impl Tcp {
@@ -74,6 +78,7 @@ impl Tcp {
             loopback: VecDeque::new(),
             output: Vec::new(),
             captured: None,
+            notes: None,
         }
     }
 
@@ -93,6 +98,15 @@ impl Tcp {
 
     fn endpoint(&mut self, id: SocketId) -> &mut Endpoint {
         self.endpoints.get_mut(&id).expect("an endpoint is removed with all references to it")
+    }
+
+    /// Records a use of a connected socket. `bytes` is empty unless that is a write.
+    fn note(&mut self, id: SocketId, usage: SocketUse, bytes: &[u8]) {
+        if let Some(notes) = &mut self.notes
+            && let Some(connection) = &self.endpoints[&id].connection
+        {
+            notes.record(connection, usage, bytes);
+        }
     }
 
     /// Must follow each change of an endpoint. It wakes the socket. Then it schedules a live
@@ -211,6 +225,7 @@ impl Tcp {
 
     /// Handles the close of a socket. Its connection lives on as an orphan until it has ended.
     fn close(&mut self, id: SocketId) {
+        self.note(id, SocketUse::Closed, &[]);
         self.stop_listening(id);
         let endpoint = self.endpoint(id);
         endpoint.owner = Owner::Nobody;

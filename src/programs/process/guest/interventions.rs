@@ -140,7 +140,7 @@ impl Interventions {
                 Some(InterventionResult::Reset(kernel.reset_connections()))
             }
             Intervention::Cancel(_) | Intervention::FailPut(_) => {
-                unreachable!("a valid scenario of programs has no `{}`", intervention.kind())
+                unreachable!("no kernel carries out `{}`", intervention.kind())
             }
             Intervention::Execute(text) => {
                 let command = match kernel.start_side_command(launch(text, ctx), ctx.machine()) {

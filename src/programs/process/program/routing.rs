@@ -4,17 +4,17 @@
 //! tokio. `SERVICES` are Maelstrom's stores, such as `lin-kv`, which elara plays.
 
 use elara_base::node::context::Context;
-use elara_base::node::script::ORDER_LINE;
+use elara_base::node::script::RETURNED;
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::system::SERVICE_CALLED;
 use elara_workloads::messages;
 
 use crate::assertions::GREETING;
 use crate::claims::{self, Report};
-use crate::operations;
+use crate::operations::ServiceInput;
 use crate::program::setup::{Stage, is_setup_client};
 use crate::program::{Program, ProgramMessage, Timer};
-use crate::protocol::{ELARA, LINE_BYTES_MAX, Message, Protocol, excerpt, replies};
+use crate::protocol::{ELARA, LINE_BYTES_MAX, Message, excerpt, replies};
 use crate::services::SERVICES;
 
 /// The number of a client with this name.
@@ -32,11 +32,12 @@ impl Program {
     /// Passes the request of a client to the program.
     pub(super) fn serve(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
         assert_eq!(self.stage.get(), Stage::Serving, "requests wait for the setup");
-        if self.settings.protocol == Protocol::Service {
-            return self.take_turn(Some(&operations::encode_request(&request)), ctx);
+        let Request { id, token, operation } = request;
+        if self.is_service() {
+            self.tell(&ServiceInput::Request(token.client, token.attempt, id, operation));
+            return self.take_turn(None, ctx);
         }
 
-        let Request { token, operation, .. } = request;
         let mut body = messages::request(&operation);
         body["msg_id"] = token.attempt.into();
         // In a token, the clients are numbered after the nodes.
@@ -61,7 +62,7 @@ impl Program {
             ));
         }
 
-        let is_service = self.settings.protocol == Protocol::Service;
+        let is_service = self.is_service();
         if is_service && self.handle_service_line(line, ctx)? {
             return Ok(());
         }
@@ -73,6 +74,7 @@ impl Program {
                     .map_err(|why| format!("sent elara a wrong claim: {why}"))?;
                 match report {
                     Some(Report::Claim(claim)) => ctx.claim(claim),
+                    Some(Report::CoveragePoint(RETURNED)) if is_service => self.on_return(ctx),
                     Some(Report::CoveragePoint(name)) => ctx.cover(name),
                     None => {}
                 }
@@ -97,28 +99,6 @@ impl Program {
             }
         }
         Ok(())
-    }
-
-    /// Handles a line that `elara-tokio` has written: a reply, a view of the state, or a test
-    /// script's order to begin or end a fault. Returns false for any other line.
-    fn handle_service_line(
-        &mut self,
-        line: &str,
-        ctx: &mut Context<'_, Self>,
-    ) -> Result<bool, String> {
-        let unreadable = |error| format!("wrote {}, which cannot be read: {error}", excerpt(line));
-
-        if let Some((token, reply)) = operations::decode_reply(line) {
-            self.answer(token, reply, ctx);
-        } else if let Some(view) = line.strip_prefix(operations::VIEW) {
-            let decoded = self.settings.decode_view.map(|decode| decode(view));
-            self.view = decoded.transpose().map_err(unreadable)?;
-        } else if let Some(order) = line.strip_prefix(ORDER_LINE) {
-            ctx.machine().order(serde_json::from_str(order).map_err(unreadable)?);
-        } else {
-            return Ok(false);
-        }
-        Ok(true)
     }
 
     /// Checks that the sender of a message exists. As in Maelstrom, a program may pass a message on
@@ -180,7 +160,7 @@ impl Program {
 
     /// Sends a reply to a client. An error's text is kept for the report, because clients retry
     /// after some errors and then record only a timeout.
-    fn answer(&mut self, token: ReplyToken, reply: Reply, ctx: &mut Context<'_, Self>) {
+    pub(super) fn answer(&mut self, token: ReplyToken, reply: Reply, ctx: &mut Context<'_, Self>) {
         self.guest.output.add_reply(&reply);
         ctx.reply(token, reply);
     }

@@ -76,12 +76,15 @@ impl Program {
     pub(super) fn send_init(&mut self, ctx: &mut Context<'_, Self>) {
         let names = &self.settings.names;
         let all: Vec<String> = ctx.nodes().map(|node| names.name(node)).collect();
-        let body = json!({
+        let mut body = json!({
             "type": "init",
             "node_id": names.name(ctx.id()),
             "node_ids": all,
             "msg_id": 1,
         });
+        if let Some(settings) = &self.settings.settings {
+            body["settings"] = settings.clone();
+        }
 
         ctx.cover(INIT_SENT);
         self.deliver(&Message::new(INIT_CLIENT.to_owned(), names.name(ctx.id()), &body), ctx);

@@ -162,7 +162,7 @@ impl Server {
     }
 
     pub fn request_stop(&mut self, ctx: &mut GuestContext<'_>) {
-        self.guest.request_stop();
+        self.guest.request_stop("SIGTERM");
         self.take_turn(ctx);
     }
 

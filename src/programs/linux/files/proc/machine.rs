@@ -222,3 +222,21 @@ mod tests {
         assert_eq!(uuid(u64::MAX, u64::MAX), "ffffffff-ffff-4fff-bfff-ffffffffffff\n");
     }
 }
+
+/// The simulator's state of the machine, for `Machine::current` in a traced service. Its clocks are
+/// in nanoseconds, and its last lines are the fault points that fire.
+pub(super) fn state(call: &Call<'_>) -> String {
+    let machine = &call.machine;
+    let wall = machine.wall_clock();
+    let mut lines = vec![
+        machine.id().0.to_string(),
+        machine.cluster_size().to_string(),
+        machine.is_first_start().to_string(),
+        machine.now().as_nanos().to_string(),
+        wall.time.as_nanos().to_string(),
+        (wall.latest.as_nanos() - wall.time.as_nanos()).to_string(),
+        machine.version().to_owned(),
+    ];
+    lines.extend(machine.firing_fault_points().map(str::to_owned));
+    lines.join("\n")
+}

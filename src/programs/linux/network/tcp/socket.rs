@@ -3,6 +3,7 @@
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
 
+use elara_base::node::note::SocketUse;
 use elara_base::primitives::time::LocalTime;
 use elara_tcp::connection::Phase;
 use nix::libc;
@@ -39,6 +40,10 @@ impl TcpSocket {
 
     fn after_change(&self) {
         self.tcp.borrow_mut().after_change(self.id);
+    }
+
+    fn note(&self, usage: SocketUse, bytes: &[u8]) {
+        self.tcp.borrow_mut().note(self.id, usage, bytes);
     }
 
     /// Ends its connection or its listening, so that it is like a new socket.
@@ -190,6 +195,7 @@ impl Protocol for TcpSocket {
         let bytes = message.buffers.gather(start, endpoint.room())?;
         endpoint.connected().sender.write(&bytes);
         drop(endpoint);
+        self.note(SocketUse::Wrote, &bytes);
         self.after_change();
         Ok(bytes.len())
     }
@@ -206,12 +212,19 @@ impl Protocol for TcpSocket {
                 .connection
                 .as_ref()
                 .is_some_and(|connection| connection.receiver.is_finished());
+            let is_connected = endpoint.connection.is_some();
+            let has_lost_peer = is_finished || endpoint.phase() == Phase::Closed;
+            drop(endpoint);
+            if has_lost_peer {
+                self.note(SocketUse::Read(0), &[]);
+            }
+
             // After a partial read, the error is left for the next call. After the peer's FIN, the
             // reader gets the end of the stream instead.
             if start == 0 && !is_finished {
                 self.common.take_error()?;
             }
-            ensure(endpoint.connection.is_some(), ENOTCONN)?;
+            ensure(is_connected, ENOTCONN)?;
             ensure(self.common.is_read_shut.get(), EAGAIN)?;
             return Ok(Received::bytes(0));
         }
@@ -226,6 +239,9 @@ impl Protocol for TcpSocket {
         if !is_peek {
             connection.consume(bytes.len());
             drop(endpoint);
+            if !bytes.is_empty() {
+                self.note(SocketUse::Read(bytes.len()), &[]);
+            }
             self.after_change();
         }
         Ok(Received::bytes(bytes.len()))
