@@ -130,7 +130,8 @@ fn only_ablations_build_parts_that_are_not_the_default() {
         }
         for (number, line) in code_lines(&text) {
             let declares = ["struct ", "impl ", "->"].iter().any(|word| line.contains(word));
-            let built = line.contains("Parts {") && !declares;
+            // Those of a machine are not the parts of a system.
+            let built = line.contains("Parts {") && !line.contains("MachineParts {") && !declares;
             let changed = line.trim_start().starts_with("parts.") && line.contains(" = ");
             if built || changed {
                 problems.push(format!("{}:{number}: do it in `ablations.rs`", path.display()));
