@@ -53,7 +53,6 @@ fn case(kind: &str, is_traced: bool) -> (&'static str, Outcome) {
         "kill-process" => (r#""n1", "matching": ".""#, Refusal("needs real servers")),
         "pause-process" | "pause-thread" => (r#""n1", "matching": ".", "for": "2s""#, if_traced),
         "reset-connections" => (r#""n1""#, Symptom("connection.reset")),
-        "cancel" if is_traced => (r#""n1""#, Refusal("an untraced async service")),
         "cancel" => (r#""all""#, Symptom("handler.dropped")),
         // The tests of `docs/examples/object-log` have an object store.
         "put-error" => (r#""n1""#, Refusal("needs an async service with a store")),
@@ -61,10 +60,9 @@ fn case(kind: &str, is_traced: bool) -> (&'static str, Outcome) {
         "slow-cpu" => {
             (r#"{"nodes": "n1", "handler": "600ms"}, "for": "1s""#, Symptom("task.stalled"))
         }
-        "fault-point" => (
-            r#"{"nodes": "n1", "name": "probe.fails"}, "for": "1s""#,
-            if is_traced { Refusal("has no fault points") } else { Symptom("probe.fails") },
-        ),
+        "fault-point" => {
+            (r#"{"nodes": "n1", "name": "probe.fails"}, "for": "1s""#, Symptom("probe.fails"))
+        }
         "disk" => (r#"{"nodes": "n1", "write-error": 1}, "for": "1s""#, Symptom("disk.failed")),
         "clock" => (r#"{"nodes": "n1", "step": "5s"}"#, Symptom("clock.jumped")),
         "reconfigure" => (r#"["n1", "n2"]"#, Symptom("members.requested")),
@@ -76,12 +74,8 @@ fn case(kind: &str, is_traced: bool) -> (&'static str, Outcome) {
     }
 }
 
-async fn probe<const IS_TRACED: bool>(host: HostContext) -> Result {
-    let is_next = if IS_TRACED {
-        std::env::var("ELARA_VERSION").is_ok_and(|version| version == "next")
-    } else {
-        Machine::current(|machine| machine.version() == "next")
-    };
+async fn probe(host: HostContext) -> Result {
+    let is_next = Machine::current(|machine| machine.version() == "next");
     cover_if(is_next, "version.next");
 
     // Random faults may make any of the files unreadable.
@@ -90,7 +84,7 @@ async fn probe<const IS_TRACED: bool>(host: HostContext) -> Result {
         sleep(SECOND).await;
         _ = store("second").await;
     });
-    tokio::spawn(watch_machine::<IS_TRACED>());
+    tokio::spawn(watch_machine());
     if host.index() == 1 {
         tokio::spawn(watch_peer());
     }
@@ -129,14 +123,12 @@ async fn check_files() -> io::Result<()> {
     Ok(())
 }
 
-async fn watch_machine<const IS_TRACED: bool>() {
+async fn watch_machine() {
     loop {
         let (start, wall_start) = (Instant::now(), SystemTime::now());
         sleep(250 * MILLISECOND).await;
         cover_if(fs::write("unsynced", "data").await.is_err(), "disk.failed");
-        if !IS_TRACED {
-            _ = Machine::current(|machine| machine.fault_point("probe.fails"));
-        }
+        _ = Machine::current(|machine| machine.fault_point("probe.fails"));
 
         let passed = start.elapsed();
         cover_if(passed > 500 * MILLISECOND, "task.stalled");
@@ -190,10 +182,11 @@ async fn answer(operation: Operation) -> Value {
 }
 
 /// Three probes. They rely on nothing, so that no kind of fault is ruled out.
-fn probes<const IS_TRACED: bool>() -> Cluster {
-    service(probe::<IS_TRACED>)
+fn probes() -> Cluster {
+    service(probe)
         .client(&["read"], async |_, operation| answer(operation).await)
         .survives([Fault::Reconfigure, Fault::DiskRollback])
+        .fault_point("probe.fails")
         .set("nemesis=[]")
         .set("duration=5s")
         .set("disk.survival=0")
@@ -257,7 +250,6 @@ fn check_swarms(probes: impl Fn() -> Cluster, is_traced: bool) {
 
 #[test]
 fn a_service_in_process_notices_each_fault_or_refuses_it() {
-    let probes = || probes::<false>().fault_point("probe.fails");
     check_stated_faults(probes, false);
     check_swarms(probes, false);
 }
@@ -265,7 +257,7 @@ fn a_service_in_process_notices_each_fault_or_refuses_it() {
 #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 #[test]
 fn a_traced_service_notices_each_fault_or_refuses_it() {
-    let probes = || probes::<true>().traced();
+    let probes = || probes().traced();
     check_stated_faults(probes, true);
     check_swarms(probes, true);
 }

@@ -27,6 +27,12 @@ fn tenths(run: &RunReport) -> u64 {
     run.coverage.get("tenth").copied().unwrap_or(0)
 }
 
+/// A process that outlasts its grace violates `exit`.
+fn tenths_until_killed(run: &RunReport) -> u64 {
+    assert!(run.fails() && run.violations[0].checker == "exit", "{run}");
+    run.coverage["tenth"]
+}
+
 /// Its only task goes on after the signal.
 fn lingering() -> Cluster {
     stopped(async |_| {
@@ -65,7 +71,7 @@ fn the_process_ends_when_its_service_returns_or_exits_and_else_after_the_grace()
     });
     assert_eq!(tenths(&run(&exits, 1)), 3);
 
-    assert!((19..=20).contains(&tenths(&run(&lingering(), 1))));
+    assert!((19..=20).contains(&tenths_until_killed(&run(&lingering(), 1))));
 }
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]

@@ -200,3 +200,14 @@ fn a_swarm_finds_a_shutdown_that_always_fails_or_hangs_and_no_other() {
         assert!((1..=20).any(|seed| run(&cluster, seed).fails()));
     }
 }
+
+#[test]
+fn the_exit_of_the_host_context_is_no_failure_after_the_signal() {
+    let start = async |host: HostContext| {
+        ctrl_c().await?;
+        host.exit("drained");
+        Ok(())
+    };
+    let cluster = service(start).traced().set("nemesis=[]").set("duration=2s");
+    cluster.set(format!("faults=[{STOP}]")).expect_ok(1..=1);
+}

@@ -152,3 +152,10 @@ fn a_cancellation_finds_a_handler_that_is_not_safe_to_cancel() {
     let failure = failure_of(|| careless.expect_ok(1..=10));
     assert!(failure.contains("linearizability") && failure.contains("n1 drops the handler of"));
 }
+
+#[test]
+fn the_nodes_skip_an_earlier_cluster_that_runs_in_process() {
+    let start = async |_| if elara_sdk::is_traced() { Err("it runs again".into()) } else { Ok(()) };
+    service(start).set("nemesis=[]").set("duration=1s").expect_ok(1..=1);
+    covering(|_| "later".into()).traced().expect_ok(1..=1);
+}
