@@ -207,5 +207,6 @@ fn two_hosts_cannot_use_one_static_client() {
         sleep(Duration::from_secs(5)).await;
         Ok(())
     }
-    cluster(async || ask(0).await).script("other", async |_| ask(2).await).expect_ok(1..=1);
+    let cluster = cluster(async || ask(0).await).script("other", async |_| ask(2).await);
+    cluster.shares("CLIENT").expect_ok(1..=1);
 }

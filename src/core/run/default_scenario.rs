@@ -164,8 +164,15 @@ fn measuring_run<T: Send>(
     let config = &system_config(scenario, &[]).expect("no pattern is off");
     let options = &RunOptions::default();
     let seed = scenario.seed;
-    let planned =
-        PlannedRun { scenario, options, seed, config, fault_kinds: &[], is_measuring: true };
+    let planned = PlannedRun {
+        system,
+        scenario,
+        options,
+        seed,
+        config,
+        fault_kinds: &[],
+        is_measuring: true,
+    };
 
     let mut result = None;
     let mut run = || {

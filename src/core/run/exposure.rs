@@ -109,6 +109,9 @@ pub struct Exposure {
     /// Whether the scenario has no clients, so that no operation could overlap a fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_clients: bool,
+    /// Why elara could not check that a user's Rust code keeps no state in statics.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unseen_statics: Option<String>,
 }
 
 impl Exposure {
@@ -354,6 +357,9 @@ impl Exposure {
         if let Some(changes) = other.leader_changes {
             *self.leader_changes.get_or_insert(0) += changes;
         }
+        if self.unseen_statics.is_none() {
+            self.unseen_statics.clone_from(&other.unseen_statics);
+        }
         self.has_no_clients |= other.has_no_clients;
         self.unknown_runs += other.unknown_runs;
         self.timers_before_recovery += other.timers_before_recovery;
@@ -420,6 +426,9 @@ impl Exposure {
             Omission::of(unread, Reason::NeverRead),
             Omission::of(missing, Reason::NeverHappened),
             Omission::of(shutdown.then_some(Part::Shutdown), Reason::NoStopHandler),
+            self.unseen_statics
+                .clone()
+                .and_then(|why| Omission::of([Part::Statics], Reason::Unseen(why))),
         ];
         omissions.into_iter().flatten().collect()
     }

@@ -63,6 +63,10 @@ pub struct RunOptions {
     /// marked in the output of the user's code.
     #[doc(hidden)]
     pub is_replay: bool,
+    /// Whether the host finds out which statics the nodes change, in any crate. That takes several
+    /// more runs.
+    #[doc(hidden)]
+    pub seeks_shared_statics: bool,
     /// Updated during the run.
     #[doc(hidden)]
     pub progress: Progress,

@@ -6,6 +6,7 @@
 //! the runs has found one, and it records any difference between the runs.
 
 use std::fmt;
+use std::ops::ControlFlow;
 
 use elara_base::trace::{Event, Fact};
 use elara_scenario::Scenario;
@@ -14,11 +15,14 @@ use elara_scenario::expectations::RecordedFailure;
 use crate::inputs::changed_inputs;
 use crate::options::RunOptions;
 use crate::report::{RunReport, RunVerdict, ViolationReport};
+use crate::setup::with_simulation;
 use crate::systems::System;
 use crate::{RunError, run_valid};
 
 /// The number of runs to compare: some causes, such as races, show only in some runs.
 const RUNS: usize = 4;
+
+const EARLIER_SET: &str = "the order of a `HashSet` that was built before the run";
 
 /// Repeats runs of one scenario.
 #[derive(Clone, Copy)]
@@ -112,7 +116,7 @@ impl<'a> Repeater<'a> {
             programs.watch_calls(&mut search)
         } else {
             search();
-            self.system.leaks()
+            self.shared_statics(run).into_iter().chain(self.system.leaks()).collect()
         };
 
         let rare = || format!("the difference is intermittent: {RUNS} more runs were identical");
@@ -157,13 +161,28 @@ impl<'a> Repeater<'a> {
         Ok(Some(match change {
             Some(change) => ReplayMismatch::Changed(change),
             None if knows_code => ReplayMismatch::Unexplained,
-            None => ReplayMismatch::Changed(
+            None => ReplayMismatch::Changed(format!(
                 "the run is the same each time, so the code has changed, or it uses a value that \
-                 differs between processes, such as the order of a `HashSet` that was built before \
-                 the run"
-                    .into(),
-            ),
+                 differs between processes, such as {}",
+                self.shared_statics(replay).as_deref().unwrap_or(EARLIER_SET),
+            )),
         }))
+    }
+
+    /// The statics that the nodes change in this run, with the remedy; `None` if there are none.
+    fn shared_statics(self, run: &RunReport) -> Option<String> {
+        if self.system.programs().is_some() {
+            return None;
+        }
+        let seeking = RunOptions { seeks_shared_statics: true, ..RunOptions::default() };
+        let options = options_again(run, &seeking);
+        let (_, host) = with_simulation(self.system, self.scenario, &options, |simulation, _| {
+            _ = simulation.run_with_progress(&mut |_| {
+                if (self.stop)() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            });
+        })
+        .ok()?;
+        host.shared_statics
     }
 
     /// A clause about a known change since the recording: of the inputs, the scenario or elara.
@@ -183,17 +202,7 @@ impl<'a> Repeater<'a> {
 
     /// Runs the scenario with the seed and the ablations of `run`, and otherwise with `options`.
     fn run_again(self, run: &RunReport, options: &RunOptions) -> Result<RunReport, RunError> {
-        let options = RunOptions {
-            seed: Some(run.seed),
-            without: run.without.clone(),
-            annotations: run.overview.annotations.clone(),
-            stops_at_wrong_answer: run.overview.stops_at_wrong_answer,
-            is_replay: false,
-            // A run that was interrupted must end at the same event again.
-            events_max: if run.is_partial() { Some(run.events) } else { options.events_max },
-            ..options.clone()
-        };
-        run_valid(self.system, self.scenario, &options, self.stop)
+        run_valid(self.system, self.scenario, &options_again(run, options), self.stop)
     }
 
     /// Repeats the run several times with a trace, and describes the first difference between the
@@ -215,6 +224,20 @@ impl<'a> Repeater<'a> {
 
         keep_violation(run, first);
         Ok(difference)
+    }
+}
+
+/// These `options`, with the seed and the ablations of `run`.
+fn options_again(run: &RunReport, options: &RunOptions) -> RunOptions {
+    RunOptions {
+        seed: Some(run.seed),
+        without: run.without.clone(),
+        annotations: run.overview.annotations.clone(),
+        stops_at_wrong_answer: run.overview.stops_at_wrong_answer,
+        is_replay: false,
+        // A run that was interrupted must end at the same event again.
+        events_max: if run.is_partial() { Some(run.events) } else { options.events_max },
+        ..options.clone()
     }
 }
 

@@ -42,6 +42,7 @@ pub(super) fn with_simulation<T: Send>(
     let fault_kinds: Vec<_> = scheduled.chain(experiment.possible_kinds.iter().copied()).collect();
 
     let planned = PlannedRun {
+        system,
         scenario,
         options,
         seed,

@@ -99,6 +99,8 @@ pub trait System: Sync {
 
 /// A run whose random choices are made, as [`System::around_run`] sees it.
 pub struct PlannedRun<'a> {
+    /// The system that makes it.
+    pub system: &'a dyn System,
     /// The scenario, without the choices of this seed.
     pub scenario: &'a Scenario,
     /// The options of the run.
@@ -119,13 +121,17 @@ pub type Simulate<'a> = &'a mut (dyn FnMut() -> Result<(), RunError> + Send);
 /// The result of [`System::around_run`].
 pub type HostResult = Result<HostRecord, RunError>;
 
-/// The facts about a run that only its host knows. Only real programs have any.
+/// The facts about a run that only its host knows.
 #[derive(Default)]
 pub struct HostRecord {
-    /// The real files that they have read.
+    /// The real files that its programs have read.
     pub inputs: Option<Arc<dyn ReadInputs>>,
     /// Their real cost, if the options ask for it.
     pub usage: Option<ProcessorUsage>,
+    /// Why the statics of its Rust code could not be checked.
+    pub unseen_statics: Option<&'static str>,
+    /// The statics that its Rust code changes, with the remedy, if the options ask for them.
+    pub shared_statics: Option<String>,
 }
 
 impl System for ShippedSystem {

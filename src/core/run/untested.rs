@@ -70,6 +70,8 @@ pub enum Part {
     Shutdown,
     /// Messages whose content has changed on the way.
     DamagedMessages,
+    /// Whether the nodes keep state in statics.
+    Statics,
 }
 
 /// Why some parts were not tested.
@@ -117,6 +119,8 @@ pub enum Reason {
     NoStopHandler,
     /// The simulation does not know the bytes of a Rust node's message.
     MessagesAreValues,
+    /// elara cannot look, for this reason.
+    Unseen(String),
 }
 
 impl Omission {
@@ -173,6 +177,7 @@ impl fmt::Display for Part {
             Self::Invariant(name) => write!(f, "the invariant `{name}`"),
             Self::Shutdown => f.write_str("shutdown code"),
             Self::DamagedMessages => f.write_str("damaged messages"),
+            Self::Statics => f.write_str("state in statics"),
         }
     }
 }
@@ -226,6 +231,7 @@ impl fmt::Display for Omission {
                 quoted_list(names)
             ),
             Reason::OtherScenario => f.write_str(": `set` changes only the default scenario"),
+            Reason::Unseen(why) => write!(f, ": {why}"),
             Reason::NeverRead => f.write_str(": read by no node"),
             Reason::NeverHappened => f.write_str(": in no run with a verdict"),
             Reason::MessagesAreValues => f.write_str(

@@ -60,7 +60,7 @@ impl System for ProgramHost {
         }
 
         let usage = if planned.options.measures_usage { usage } else { None };
-        Ok(HostRecord { inputs: Some(Arc::new(inputs)), usage })
+        Ok(HostRecord { inputs: Some(Arc::new(inputs)), usage, ..HostRecord::default() })
     }
 
     fn machine_notice(&self) -> Option<&'static str> {

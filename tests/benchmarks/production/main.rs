@@ -36,6 +36,8 @@ fn main() -> ExitCode {
 
 /// The runs of `expect_ok`, without the shrinking.
 fn with_elara<N: Node>(cluster: Cluster<N>) -> Searcher {
+    // The name of the mutant is a lazy constant of the copied crate.
+    let cluster = cluster.shares("mutant::is_on");
     let scenario = cluster.scenario();
     Box::new(move |seed| {
         let options = RunOptions { seed: Some(seed), ..RunOptions::default() };

@@ -56,7 +56,8 @@ fn the_cases_of_one_cluster_share_its_scenario() {
     let of_one_scenario = MEASUREMENTS.swap(0, Ordering::Relaxed);
     assert!(of_one_scenario > 0);
 
-    let built_anew = |case| check(case, &with_invariant(Cluster::of(2..=5, build)));
+    let built_anew =
+        |case| check(case, &with_invariant(Cluster::of(2..=5, build)).shares("MEASUREMENTS"));
     runner(4).run(&cases(), built_anew).unwrap();
     assert_eq!(MEASUREMENTS.swap(0, Ordering::Relaxed), of_one_scenario);
 
@@ -64,7 +65,8 @@ fn the_cases_of_one_cluster_share_its_scenario() {
     let capturing = with_invariant(Cluster::of(2..=5, move |config| {
         build(config);
         Beating(period)
-    }));
+    }))
+    .shares("MEASUREMENTS");
     runner(4).run(&cases(), |case| check(case, &capturing)).unwrap();
     assert_eq!(MEASUREMENTS.swap(0, Ordering::Relaxed), of_one_scenario);
 }
@@ -114,7 +116,9 @@ fn a_failing_case_names_its_seed_before_it_is_shrunk() {
             }
             Beating(Duration::from_millis(50))
         });
-        let cluster = cluster.always("never", |_| HAS_FAILED.swap(true, Ordering::Relaxed));
+        let cluster = cluster
+            .shares("HAS_FAILED")
+            .always("never", |_| HAS_FAILED.swap(true, Ordering::Relaxed));
         _ = runner(1).run(&cases(), |case| case.check(&cluster).map(drop));
         return;
     }

@@ -160,7 +160,9 @@ fn passing_runs_format_no_state_and_a_broken_debug_changes_no_verdict() {
         fn on_start(&mut self, _: &mut Context<'_, Self>) {}
     }
 
-    let system = |holds: bool| with_state("own", |_| Opaque(0)).always("opaque", move |_| holds);
+    let system = |holds: bool| {
+        with_state("own", |_| Opaque(0)).shares("CALLS").always("opaque", move |_| holds)
+    };
 
     expect_ok_on(&system(true), &scenario(&system(true)), 1..=3);
     assert_eq!(CALLS.load(Ordering::Relaxed), 0);

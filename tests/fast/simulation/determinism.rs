@@ -39,7 +39,7 @@ impl Node for Leaky {
 
 #[test]
 fn a_planted_nondeterminism_is_found_and_its_first_event_named() {
-    let system = opaque("own", |_| Leaky);
+    let system = opaque("own", |_| Leaky).shares("COUNTER");
     let text = r#"{ "elara": 1, "name": "leaky", "system": { "kind": "own" },
         "cluster": { "nodes": 3 }, "duration": "1s" }"#;
     let scenario = elara::scenario::parse(&system, text).expect("it is valid");
@@ -49,7 +49,9 @@ fn a_planted_nondeterminism_is_found_and_its_first_event_named() {
     let repetition = Repeater::new(&system, &scenario).repeat(&mut run, &options);
     assert!(matches!(repetition, Ok(Repetition::Different)));
     let difference = run.difference.expect("the node depends on more than the seed");
-    for part in ["0.005000s n2 sends", "Tell(2)", "Tell(3)"] {
+    for part in
+        ["0.005000s n2 sends", "Tell(2)", "Tell(3)", "`elara::simulation::determinism::COUNTER`"]
+    {
         assert!(difference.contains(part), "{difference}");
     }
 }

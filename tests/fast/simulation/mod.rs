@@ -13,5 +13,7 @@ mod roles;
 // Elsewhere, the C library is not overridden.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod sandbox;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod statics;
 mod targets;
 mod triggers;

@@ -104,6 +104,7 @@ fn a_lazy_table_does_not_change_the_first_run() {
         tickers::<Number>(|| |_| *SALT + fastrand::u64(..)),
     ];
     for cluster in clusters {
+        let cluster = cluster.shares("TABLES").shares("SALT");
         // The default scenario would run the nodes first, to measure them.
         let json = r#"{ "elara": 1, "name": "by-hand", "duration": "1s" }"#;
         let scenario = elara::scenario::parse(&cluster, json).unwrap();

@@ -87,6 +87,7 @@ fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     assert!(message.contains(changed), "{message}");
 
     let leaky = opaque("counters", |_| Leaky)
+        .shares("LIVES")
         .promises(&["progress"])
         .checker(counters::NeverTwice::default);
     let message = failure_of(|| drop(replay_on(&leaky, file)));

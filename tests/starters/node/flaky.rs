@@ -31,5 +31,5 @@ impl Node for Flaky {
 }
 
 fn main() -> ExitCode {
-    elara::cli::main(&[&Cluster::of(1, |_| Flaky).always("true", |_| true)])
+    elara::cli::main(&[&Cluster::of(1, |_| Flaky).shares("RUNS").always("true", |_| true)])
 }

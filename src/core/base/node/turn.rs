@@ -63,6 +63,32 @@ impl Turn {
     }
 }
 
+/// Whose code runs, as an [`Observer`] sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Actor {
+    /// A node acts.
+    Node,
+    /// Other code of a node, such as its destructor.
+    Auxiliary,
+    /// An invariant, a checker or elara.
+    Test,
+}
+
+/// The start or the end of a turn, or the end of the run.
+#[derive(Clone, Copy, Debug)]
+pub struct Switch {
+    /// The code that has run until now.
+    pub from: Actor,
+    /// The code that runs next. An invariant begins as auxiliary code.
+    pub to: Actor,
+    /// The [number](Turns::number) from now on.
+    pub number: u64,
+}
+
+/// Sees a switch, and returns by how much the number must grow before it sees another one. It
+/// always sees the end of the run.
+pub type Observer = fn(Switch) -> u64;
+
 /// The turns of one run.
 pub struct Turns<'a> {
     current: Cell<Option<Turn>>,
@@ -79,6 +105,9 @@ pub struct Turns<'a> {
     panics: Cell<(u64, Vec<String>)>,
     /// The invariant that has read a clock without saying whose.
     clock_reader: Cell<Option<&'static str>>,
+    observer: Cell<Option<Observer>>,
+    /// The lowest number of a switch that it sees.
+    next_observed: Cell<u64>,
 }
 
 #[derive(Clone, Copy)]
@@ -102,13 +131,23 @@ impl<'a> Turns<'a> {
             nodes: RefCell::new(Vec::new()),
             panics: Cell::new((0, Vec::new())),
             clock_reader: Cell::new(None),
+            observer: Cell::new(None),
+            next_observed: Cell::new(u64::MAX),
         }
+    }
+
+    /// Shows the next switch to this observer, and then those that it asks for.
+    pub fn observe(&self, observer: Observer) {
+        self.observer.set(Some(observer));
+        self.next_observed.set(0);
     }
 
     /// Calls `run`, and tracks the turns of this thread, which must have none afterwards.
     pub fn track<R>(&self, run: impl FnOnce() -> R) -> R {
         IS_TRACKED.set(true);
-        TURNS.set(self, run)
+        let result = TURNS.set(self, run);
+        self.show_switch(None);
+        result
     }
 
     /// The turn that is running.
@@ -178,6 +217,9 @@ impl<'a> Turns<'a> {
         let previous = self.current.replace(next);
         let progress = (self.number() | 1) + 1 + u64::from(next.is_some());
         self.progress.store(progress, Ordering::Relaxed);
+        if progress >= self.next_observed.get() {
+            self.show_switch(previous.as_ref());
+        }
 
         let leaving = previous.and_then(Turn::acting_node);
         let entering = next.and_then(Turn::acting_node);
@@ -185,6 +227,26 @@ impl<'a> Turns<'a> {
             self.switch_hash_seed(leaving, entering);
         }
         previous
+    }
+
+    /// Shows the observer that the current turn has taken the place of `previous`.
+    #[cold]
+    fn show_switch(&self, previous: Option<&Turn>) {
+        let Some(observer) = self.observer.get() else { return };
+        let actor_of = |code, neighbour| match (code, neighbour) {
+            // Auxiliary code next to an invariant runs within it.
+            (None | Some(Code::Invariant(_)), _)
+            | (Some(Code::Auxiliary), Some(Code::Invariant(_))) => Actor::Test,
+            (Some(Code::Auxiliary), _) => Actor::Auxiliary,
+            _ => Actor::Node,
+        };
+
+        let previous = previous.map(|turn| turn.code);
+        let next = self.current().map(|turn| turn.code);
+        let number = self.number();
+        let switch =
+            Switch { from: actor_of(previous, next), to: actor_of(next, previous), number };
+        self.next_observed.set(number.saturating_add(observer(switch)));
     }
 
     /// Saves the hash seed of a node, or else the outer one, and loads that of the next.

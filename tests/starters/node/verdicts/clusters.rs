@@ -105,12 +105,12 @@ pub fn all() -> Vec<Cluster<Peer>> {
         Cluster::new("all-known-panics", panicking()).known("issue 1", "panic", r"clusters\.rs"),
         passing("cut-short").set("limits.events=5"),
         // Only the runs of the search get this far with invariants, and it catches the signal.
-        plain("interrupted").always("true", |nodes| {
+        plain("interrupted").shares("IS_SENT").always("true", |nodes| {
             if nodes.changed().any(|node| node.ticks == 20) {
                 interrupt();
             }
             true
         }),
-        Cluster::new("leaking", peers(leak)).always("true", |_| true),
+        Cluster::new("leaking", peers(leak)).shares("TICKETS").always("true", |_| true),
     ]
 }

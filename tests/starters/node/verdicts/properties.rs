@@ -156,8 +156,9 @@ fn a_failure_is_shrunk_once_for_all_tries_of_another_argument() {
         STARTS.fetch_add(1, Ordering::Relaxed);
         Counter { sent: 0, highest: 0, check: |_, _| {} }
     });
-    let cluster =
-        Cluster::new("ticks", nodes).always("few", |nodes| nodes.iter().all(|node| node.sent < 3));
+    let cluster = Cluster::new("ticks", nodes)
+        .shares("STARTS")
+        .always("few", |nodes| nodes.iter().all(|node| node.sent < 3));
 
     let starts_of_tries = std::cell::RefCell::new(Vec::new());
     let strategy = (prop::collection::vec(any::<u32>(), 5..10), cases());
