@@ -176,7 +176,7 @@ impl<'a> Repeater<'a> {
         }
         let seeking = RunOptions { seeks_shared_statics: true, ..RunOptions::default() };
         let options = options_again(run, &seeking);
-        let (_, host) = with_simulation(self.system, self.scenario, &options, |simulation, _| {
+        let ((), host) = with_simulation(self.system, self.scenario, &options, |simulation, _| {
             _ = simulation.run_with_progress(&mut |_| {
                 if (self.stop)() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             });

@@ -110,9 +110,9 @@ fn a_lazy_static_in_blocking_work_is_refused() {
 #[test]
 fn a_thread_local_is_refused_unless_its_thread_ends_with_the_node() {
     thread_local!(static STARTS: Cell<u8> = const { Cell::new(0) });
-    let count = || STARTS.set(STARTS.get() + 1);
-    expect_refused(&restarted(async move || Ok(count())), "STARTS");
-    restarted(async move || Ok(spawn_blocking(count).await?)).expect_ok(1..=2);
+    let count = || STARTS.replace(STARTS.get() + 1);
+    expect_refused(&restarted(async move || Ok(_ = count())), "STARTS");
+    restarted(async move || Ok(_ = spawn_blocking(count).await?)).expect_ok(1..=2);
 }
 
 /// The lock is free again at the end of each run, but it has kept the nodes from racing.

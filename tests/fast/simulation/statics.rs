@@ -81,7 +81,7 @@ fn the_error_has_the_line_to_paste() {
 fn one_line_declares_all_statics_even_those_that_only_later_seeds_use() {
     static EARLY: LazyLock<u64> = LazyLock::new(|| 1);
     static LATE: LazyLock<u64> = LazyLock::new(|| 2);
-    thread_local!(static LOCAL: Cell<u64> = Cell::new(black_box(3)));
+    thread_local!(static LOCAL: Cell<u64> = Cell::default());
 
     let cluster = Cluster::of(1, |_| {
         let late = if rand::random_ratio(1, 8) { *LATE } else { 0 };
