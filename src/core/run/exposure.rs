@@ -109,6 +109,9 @@ pub struct Exposure {
     /// Whether the scenario has no clients, so that no operation could overlap a fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_clients: bool,
+    /// Whether nothing has stopped the real system calls of a service in process.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unguarded: bool,
     /// Why elara could not check that a user's Rust code keeps no state in statics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unseen_statics: Option<String>,
@@ -360,6 +363,7 @@ impl Exposure {
         if self.unseen_statics.is_none() {
             self.unseen_statics.clone_from(&other.unseen_statics);
         }
+        self.is_unguarded |= other.is_unguarded;
         self.has_no_clients |= other.has_no_clients;
         self.unknown_runs += other.unknown_runs;
         self.timers_before_recovery += other.timers_before_recovery;
@@ -426,6 +430,7 @@ impl Exposure {
             Omission::of(unread, Reason::NeverRead),
             Omission::of(missing, Reason::NeverHappened),
             Omission::of(shutdown.then_some(Part::Shutdown), Reason::NoStopHandler),
+            Omission::of(self.is_unguarded.then_some(Part::RealCalls), Reason::NoGuard),
             self.unseen_statics
                 .clone()
                 .and_then(|why| Omission::of([Part::Statics], Reason::Unseen(why))),

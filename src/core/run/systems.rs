@@ -128,6 +128,8 @@ pub struct HostRecord {
     pub inputs: Option<Arc<dyn ReadInputs>>,
     /// Their real cost, if the options ask for it.
     pub usage: Option<ProcessorUsage>,
+    /// Whether nothing has stopped the real system calls of a service in process.
+    pub is_unguarded: bool,
     /// Why the statics of its Rust code could not be checked.
     pub unseen_statics: Option<&'static str>,
     /// The statics that its Rust code changes, with the remedy, if the options ask for them.

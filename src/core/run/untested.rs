@@ -70,6 +70,8 @@ pub enum Part {
     Shutdown,
     /// Messages whose content has changed on the way.
     DamagedMessages,
+    /// Whether a service makes system calls that reach the real machine.
+    RealCalls,
     /// Whether the nodes keep state in statics.
     Statics,
 }
@@ -119,6 +121,8 @@ pub enum Reason {
     NoStopHandler,
     /// The simulation does not know the bytes of a Rust node's message.
     MessagesAreValues,
+    /// The machine cannot stop the system calls of a thread.
+    NoGuard,
     /// elara cannot look, for this reason.
     Unseen(String),
 }
@@ -177,6 +181,7 @@ impl fmt::Display for Part {
             Self::Invariant(name) => write!(f, "the invariant `{name}`"),
             Self::Shutdown => f.write_str("shutdown code"),
             Self::DamagedMessages => f.write_str("damaged messages"),
+            Self::RealCalls => f.write_str("system calls that reach the real machine"),
             Self::Statics => f.write_str("state in statics"),
         }
     }
@@ -231,6 +236,9 @@ impl fmt::Display for Omission {
                 quoted_list(names)
             ),
             Reason::OtherScenario => f.write_str(": `set` changes only the default scenario"),
+            Reason::NoGuard => f.write_str(
+                ": the run is not guarded, because that needs Linux with glibc and seccomp",
+            ),
             Reason::Unseen(why) => write!(f, ": {why}"),
             Reason::NeverRead => f.write_str(": read by no node"),
             Reason::NeverHappened => f.write_str(": in no run with a verdict"),
@@ -239,8 +247,7 @@ impl fmt::Display for Omission {
                  lose it; state `loss`, and test the checksum by changing bytes in `on_message`",
             ),
             Reason::NoStopHandler => f.write_str(
-                ": each `stop` has ended its process at once; await `elara_tokio::signal::ctrl_c`, \
-                 because no signal reaches `tokio::signal`",
+                ": each `stop` has ended its process at once, because it listened for no signal",
             ),
         }
     }

@@ -338,3 +338,27 @@ fn a_crash_outside_any_run_is_left_to_rust() {
     let errors = failure_alone(test, &[]);
     assert!(errors.contains("fatal runtime error: stack overflow") && !errors.contains("seed"));
 }
+
+#[test]
+fn a_node_may_log_to_a_real_file_but_not_remove_or_rename_it() {
+    let folder = TempDir::new().unwrap();
+    let doing = |action: fn(&std::path::Path) -> std::io::Result<()>| {
+        let log = folder.child("log");
+        tickers(move || {
+            let log = log.clone();
+            move |_: &mut Machine<'_>| action(&log).is_ok().into()
+        })
+    };
+    doing(|log| fs::write(log, "line")).expect_ok(1..=1);
+
+    let removals: [fn(&std::path::Path) -> _; 3] = [
+        |log| fs::remove_file(log),
+        |log| fs::rename(log, log.with_extension("old")),
+        |log| fs::remove_dir_all(log.parent().unwrap()),
+    ];
+    for removal in removals {
+        let failure = failure_of(|| doing(removal).expect_ok(1..=1));
+        assert!(failure.contains("a node removes or renames the real file"), "{failure}");
+        assert_eq!(fs::read_to_string(folder.child("log")).unwrap(), "line");
+    }
+}
