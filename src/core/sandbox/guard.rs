@@ -16,7 +16,7 @@ use std::thread;
 
 use crate::posix::DESCRIPTORS;
 use crate::real_files::{NULL_DEVICE, is_real, is_visible};
-use crate::{Escape, in_turn};
+use crate::{Escape, in_turn, is_confined};
 
 /// The calls that concern only the memory, the locks and the life of a thread, or that only ask
 /// about the process. Allocators make some with a lock held, and the C library with all signals
@@ -105,7 +105,6 @@ pub(crate) enum Decision {
 pub(crate) fn judge(call: &Call<'_>) -> Decision {
     let [first, second, third, fourth, fifth, _] = call.arguments;
     let fd = first as c_int;
-    let is_confined = in_turn(|run| run.is_confined()) == Some(true);
     let execute_if = |is_harmless| if is_harmless { Decision::Execute } else { refusal(call) };
     let look_up = |directory, path| execute_if(may_look_up(directory, (call.path)(path)));
     let open = |directory, path, flags: c_long| {
@@ -170,7 +169,7 @@ pub(crate) fn judge(call: &Call<'_>) -> Decision {
 
         // A node's handler would be that of the whole test program. No signal reaches a node, but
         // those of a crash belong to the sandbox.
-        libc::SYS_rt_sigaction if second == 0 || !is_confined => Decision::Execute,
+        libc::SYS_rt_sigaction if second == 0 || !is_confined() => Decision::Execute,
         libc::SYS_rt_sigaction if !crate::overrides::is_own_signal(fd) => Decision::Return(0),
         libc::SYS_prlimit64 if third == 0 => Decision::Execute,
         libc::SYS_prctl => execute_if(

@@ -27,7 +27,8 @@ fn expect_untouched(test: impl FnOnce(PathBuf)) {
 
 #[test]
 fn a_file_that_the_test_has_opened_is_refused() {
-    let changes: [(_, fn(&fs::File) -> io::Result<()>); 4] = [
+    type Change = fn(&fs::File) -> io::Result<()>;
+    let changes: [(_, Change); 4] = [
         ("`ftruncate`", |file| file.set_len(0)),
         ("`write`", |mut file| file.write_all(b"x")),
         ("`pwrite64`", |file| std::os::unix::fs::FileExt::write_all_at(file, b"x", 0)),
@@ -115,7 +116,10 @@ fn and_so_is_the_destructor_of_a_thread_local() {
     thread_local!(static STORE: OnceCell<Store> = const { OnceCell::new() });
     expect_untouched(|path| {
         let keep = move || STORE.with(|store| _ = store.get_or_init(|| Store(path.clone())));
-        let cluster = scripted(async move |_| Ok(keep()));
+        let cluster = scripted(async move |_| {
+            keep();
+            Ok(())
+        });
         _ = catch_unwind(AssertUnwindSafe(|| cluster.expect_ok(1..=1)));
     });
 }
@@ -148,9 +152,10 @@ fn a_thread_of_the_test_does_no_work_for_a_node() {
             let cluster = scripted(async move |_| {
                 let (done, result) = mpsc::channel();
                 jobs.send(done)?;
-                Ok(if waits {
-                    result.recv()?
-                })
+                if waits {
+                    result.recv()?;
+                }
+                Ok(())
             });
             expect_failure(&cluster, &["uses a thread that no node has started"]);
             drop(cluster);
@@ -170,7 +175,8 @@ fn nor_does_a_runtime_of_the_test() {
         let handle = runtime.handle().clone();
         let cluster = scripted(async move |_| {
             let path = path.clone();
-            Ok(drop(handle.spawn(async move { fs::write(path, "simulated") })))
+            handle.spawn(async move { fs::write(path, "simulated") });
+            Ok(())
         });
         expect_failure(&cluster, &["uses a thread that no node has started"]);
     });

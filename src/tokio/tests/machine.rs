@@ -87,7 +87,13 @@ fn the_temporary_folder_of_the_test_is_empty_on_each_disk() {
 fn a_missing_file_that_is_real_points_to_fixtures() {
     let hint = r#"which is on the real disk; to let it read that, add `.fixtures("Cargo.toml")`"#;
     expect_failure(&scripted(async |_| Ok(fs::read("Cargo.toml").map(drop)?)), &[hint]);
-    expect_failure(&scripted(async |_| Ok(drop(fs::read("Cargo.toml").unwrap()))), &[hint]);
+    expect_failure(
+        &scripted(async |_| {
+            fs::read("Cargo.toml").unwrap();
+            Ok(())
+        }),
+        &[hint],
+    );
 }
 
 proptest! {

@@ -158,7 +158,7 @@ fn nor_does_it_pass_if_the_test_has_installed_that_handler() {
     let test = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
         runtime.block_on(async { drop(signal(SignalKind::terminate())) });
-        stopped(async |_| Ok(signal(SignalKind::terminate())?.recv().await.unwrap_or(())))
+        stopped(async |_| Ok(signal(SignalKind::terminate())?.recv().await.ok_or("no signal")?))
             .expect_ok(1..=1);
     };
     let errors = support::failure_alone(test, &[]);

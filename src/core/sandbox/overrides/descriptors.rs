@@ -13,7 +13,7 @@ use super::{fail_with_errno, fill, is_in_turn, posix, refuses};
 use crate::other_threads::{self, EPOLL, Waker};
 use crate::posix::errors::number_of;
 use crate::posix::{DESCRIPTORS, Fd, Posix, refuse};
-use crate::{Escape, in_turn, on_run};
+use crate::{Escape, in_turn, is_confined, on_run};
 
 overrides! {
     extern "C";
@@ -296,7 +296,7 @@ pub(super) fn is_device(fd: Fd, devices: &[libc::dev_t]) -> bool {
 unsafe fn wake_real_runtime(fd: Fd, bytes: *const u8, count: usize) -> Option<isize> {
     // An eventfd takes one 64-bit number, and has no type.
     let is_for_node = count == size_of::<u64>()
-        && in_turn(|run| run.is_confined()).unwrap_or_else(other_threads::works_for_node)
+        && (is_confined() || other_threads::works_for_node())
         && matches!(type_of(fd), Some((0, _)))
         && refuses(Escape::OutsideThread);
 

@@ -463,13 +463,11 @@ unsafe fn stat_at(
 ) -> c_int {
     // SAFETY: the caller says so.
     unsafe {
-        match location(directory, path) {
-            Some((posix, at)) => returned(posix.stat(at).map(|it| found.write(stat_of(&it)))),
-            None => {
-                refuse_look_at(directory);
-                libc::syscall(libc::SYS_newfstatat, directory, path, found, flags) as c_int
-            }
+        if let Some((posix, at)) = location(directory, path) {
+            return returned(posix.stat(at).map(|it| found.write(stat_of(&it))));
         }
+        refuse_look_at(directory);
+        libc::syscall(libc::SYS_newfstatat, directory, path, found, flags) as c_int
     }
 }
 

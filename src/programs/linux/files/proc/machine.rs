@@ -212,17 +212,6 @@ fn uuid(high: u64, low: u64) -> String {
     )
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_uuid_has_its_version_and_its_variant() {
-        assert_eq!(uuid(0, 0), "00000000-0000-4000-8000-000000000000\n");
-        assert_eq!(uuid(u64::MAX, u64::MAX), "ffffffff-ffff-4fff-bfff-ffffffffffff\n");
-    }
-}
-
 /// The simulator's state of the machine, for `Machine::current` in a traced service. Its clocks are
 /// in nanoseconds, and its last lines are the fault points that fire.
 pub(super) fn state(call: &Call<'_>) -> String {
@@ -239,4 +228,15 @@ pub(super) fn state(call: &Call<'_>) -> String {
     ];
     lines.extend(machine.firing_fault_points().map(str::to_owned));
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_uuid_has_its_version_and_its_variant() {
+        assert_eq!(uuid(0, 0), "00000000-0000-4000-8000-000000000000\n");
+        assert_eq!(uuid(u64::MAX, u64::MAX), "ffffffff-ffff-4fff-bfff-ffffffffffff\n");
+    }
 }
