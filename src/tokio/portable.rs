@@ -19,9 +19,10 @@ pub(crate) const NOT_DECLARED: &str = "elara can serve `std::fs`, `tokio::fs` an
     `elara_tokio::{net, fs, task}`, say so with `.portable()`; otherwise run this test on Linux";
 
 impl<S: 'static, V: 'static> Cluster<S, V> {
-    /// States that all hosts take their sockets, files and blocking work only from [`net`](crate::net),
-    /// [`fs`](crate::fs) and [`task`](crate::task). A test needs this to run on macOS, Windows or
-    /// musl, where any others would be real. On Linux with glibc, elara checks the statement.
+    /// States that all hosts take their sockets, files and blocking work only from
+    /// [`net`](crate::net), [`fs`](crate::fs) and [`task`](crate::task). A test needs this to run
+    /// on macOS, Windows or musl, where any others would be real. On Linux with glibc, elara checks
+    /// the statement.
     pub const fn portable(mut self) -> Self {
         self.service.is_portable = true;
         self

@@ -11,6 +11,7 @@
 //! The futexes of Rust's own locks lead here, so this module takes none.
 
 use std::cell::Cell;
+use std::fs;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, AtomicUsize};
 
@@ -25,11 +26,12 @@ static SEQUENCE: AtomicU64 = AtomicU64::new(0);
 /// The value of a contended `std::sync::Mutex`. An unlocked or uncontended one has a lower value.
 const CONTENDED: u32 = 2;
 
-/// Stands for the futex of each thread that waits in epoll. No futex has this address.
-pub(crate) const EPOLL: usize = 1;
+/// No futex has an address below this, so a wait in epoll is noted under its descriptor.
+const DESCRIPTORS_MAX: usize = 1 << 16;
 
 thread_local! {
-    static WORKS_FOR_NODE: Cell<bool> = const { Cell::new(false) };
+    /// Who has given this thread its latest work, and when.
+    static WORK: Cell<(Waker, u64)> = const { Cell::new((Waker::Test, 0)) };
 }
 
 /// The thread that has ended a wait. Of several, the last in this order counts.
@@ -39,7 +41,9 @@ pub(crate) enum Waker {
     Other,
     /// A thread outside all runs.
     Test,
-    /// A node that gives work, or a thread that works for one.
+    /// A thread that a node has woken, and that shares the work with its pool.
+    Worker,
+    /// A node that gives work.
     Node,
 }
 
@@ -78,14 +82,38 @@ pub(crate) fn now() -> u64 {
 
 /// Whether a node has given this thread, which is outside all runs, its latest work.
 pub(crate) fn works_for_node() -> bool {
-    WORKS_FOR_NODE.get()
+    matches!(WORK.get().0, Waker::Worker | Waker::Node)
+}
+
+/// What this thread, which is outside all runs, is to those that wait for this futex. It can pass a
+/// node's work on only to threads that were idle with it. Any other one waits for a result.
+pub(crate) fn outside_waker(futex: usize) -> Waker {
+    match WORK.get() {
+        (Waker::Node, since) if are_idle(futex, since) => Waker::Worker,
+        (Waker::Worker | Waker::Node, _) => Waker::Other,
+        _ => Waker::Test,
+    }
+}
+
+/// The descriptors of epoll in which threads wait for this eventfd. They stand for futexes.
+pub(crate) fn epolls_of(eventfd: i32) -> Vec<usize> {
+    // Source: proc_pid_fdinfo(5).
+    let has_eventfd = |epoll: &usize| {
+        let text = fs::read_to_string(format!("/proc/self/fdinfo/{epoll}")).unwrap_or_default();
+        let targets = text.lines().filter_map(|line| line.strip_prefix("tfd:"));
+        targets
+            .filter_map(|rest| rest.split_whitespace().next()?.parse().ok())
+            .any(|fd: i32| fd == eventfd)
+    };
+    let waits = WAITS.iter().map(|wait| wait.futex.load(SeqCst));
+    waits.filter(|futex| (1..DESCRIPTORS_MAX).contains(futex)).filter(has_eventfd).collect()
 }
 
 /// Notes the `wait` of a thread outside all runs, for as long as it lasts.
 pub(crate) fn waiting<R>(futex: usize, expected: u32, wait: impl FnOnce() -> R) -> R {
     let (result, waker) = noted(futex, expected, SEQUENCE.fetch_add(1, SeqCst), wait);
     if waker != Waker::Other {
-        WORKS_FOR_NODE.set(waker == Waker::Node);
+        WORK.set((waker, now()));
     }
     result
 }
@@ -97,7 +125,7 @@ pub(crate) fn waiting_in_node<R>(
     wait: impl FnOnce() -> R,
 ) -> (R, bool) {
     let (result, waker) = noted(futex, expected, u64::MAX, wait);
-    (result, waker != Waker::Other)
+    (result, waker == Waker::Test)
 }
 
 fn noted<R>(futex: usize, expected: u32, since: u64, wait: impl FnOnce() -> R) -> (R, Waker) {
@@ -108,14 +136,15 @@ fn noted<R>(futex: usize, expected: u32, since: u64, wait: impl FnOnce() -> R) -
     place.since.store(since, SeqCst);
 
     let result = wait();
-    let waker = [Waker::Other, Waker::Test, Waker::Node][usize::from(place.waker.load(SeqCst))];
+    let waker = [Waker::Other, Waker::Test, Waker::Worker, Waker::Node]
+        [usize::from(place.waker.load(SeqCst))];
     place.since.store(u64::MAX, SeqCst);
     place.futex.store(0, SeqCst);
     (result, waker)
 }
 
-/// Whether a thread waits for this futex as for a `std::sync::Mutex`. `value` reads the futex, which
-/// exists while a thread waits for it.
+/// Whether a thread waits for this futex as for a `std::sync::Mutex`. `value` reads the futex,
+/// which exists while a thread waits for it.
 pub(crate) fn is_mutex(futex: usize, value: impl Fn() -> u32) -> bool {
     waits_for(futex).any(|wait| wait.expected.load(SeqCst) == CONTENDED && value() <= CONTENDED)
 }

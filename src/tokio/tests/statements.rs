@@ -29,7 +29,7 @@ const NO_STATEMENTS: [&str; 6] = ["of", "new", "service", "scenario", "expect_ok
 
 /// The statements that act on the code of the nodes or on the text of reports. No scenario has a
 /// key that could override them, and other tests hold their effects.
-const BESIDE_SCENARIOS: [&str; 10] = [
+const BESIDE_SCENARIOS: [&str; 11] = [
     "shares",
     "message_size",
     "show_message",
@@ -39,6 +39,7 @@ const BESIDE_SCENARIOS: [&str; 10] = [
     "log_level",
     "fixtures",
     "skip_destructors",
+    "portable",
     "traced",
 ];
 

@@ -10,7 +10,7 @@ use libc::{c_int, c_long, c_uint, c_void, epoll_event, iovec, pollfd};
 use super::machine::ASSERTIONS;
 use super::seccomp::{execute, with_errno};
 use super::{fail_with_errno, fill, is_in_turn, posix, refuses};
-use crate::other_threads::{self, EPOLL, Waker};
+use crate::other_threads::{self, Waker};
 use crate::posix::errors::number_of;
 use crate::posix::{DESCRIPTORS, Fd, Posix, refuse};
 use crate::{Escape, in_turn, is_confined, on_run};
@@ -141,7 +141,7 @@ overrides! {
             let arguments = [epoll.into(), events as c_long, count.into(), millis.into()];
             // SAFETY: without a mask of signals, this is the caller's call.
             let wait = || unsafe { execute(libc::SYS_epoll_pwait, &arguments) };
-            return with_errno(other_threads::waiting(EPOLL, 0, wait)) as c_int;
+            return with_errno(other_threads::waiting(epoll as usize, 0, wait)) as c_int;
         }
         serve(epoll, |posix| {
             // SAFETY: the caller provides room for `count` events.
@@ -256,8 +256,8 @@ pub(super) fn serve<T: Returned, C: TryFrom<i64>>(
     is_simulated(fd).then(|| returned(posix().map_or_else(outside, call)))
 }
 
-/// Like [`serve`], for a call whose result tells about a file or a socket. Code that only looks at a
-/// node, such as an invariant, must not take its error for an answer.
+/// Like [`serve`], for a call whose result tells about a file or a socket. Code that only looks at
+/// a node, such as an invariant, must not take its error for an answer.
 pub(super) fn serve_read<T: Returned, C: TryFrom<i64>>(
     fd: Fd,
     call: impl FnOnce(&dyn Posix) -> io::Result<T>,
@@ -301,7 +301,12 @@ unsafe fn wake_real_runtime(fd: Fd, bytes: *const u8, count: usize) -> Option<is
         && refuses(Escape::OutsideThread);
 
     is_for_node.then(|| {
-        other_threads::note_wake(EPOLL, Waker::Node);
+        let find = || other_threads::epolls_of(fd);
+        for epoll in on_run(|run| run.turns.suspended(find)).unwrap_or_else(find) {
+            let waker =
+                if is_confined() { Waker::Node } else { other_threads::outside_waker(epoll) };
+            other_threads::note_wake(epoll, waker);
+        }
         // SAFETY: this is the caller's call.
         let result = unsafe { execute(libc::SYS_write, &[fd.into(), bytes as _, count as _]) };
         with_errno(result) as isize

@@ -98,8 +98,8 @@ impl Launcher {
         (results.recv() == Ok(0)).then_some(Self { process: process::id(), requests, results })
     }
 
-    /// An idle launcher, or a new one. It never waits for the list, whose lock a copy made by `fork`
-    /// may find held for ever.
+    /// An idle launcher, or a new one. It never waits for the list, whose lock a copy made by
+    /// `fork` may find held for ever.
     fn take() -> Option<Self> {
         let idle = LAUNCHERS
             .try_lock()

@@ -368,8 +368,7 @@ unsafe fn note_real_wake(futex: *mut u32) {
         _ if other_threads::is_mutex(futex.addr(), value) => Waker::Other,
         Some(true) if in_turn(gives_work) == Some(true) => Waker::Node,
         Some(_) => Waker::Other,
-        None if other_threads::works_for_node() => Waker::Node,
-        None => Waker::Test,
+        None => other_threads::outside_waker(futex.addr()),
     };
     other_threads::note_wake(futex.addr(), waker);
 }

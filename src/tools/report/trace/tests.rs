@@ -263,7 +263,8 @@ fn the_document_describes_every_kind_and_field_and_no_others() {
     }
 
     let documented: SortedSet<String> = table("## JSON Lines").into_keys().collect();
-    assert_eq!(documented, common.into_iter().map(str::to_owned).collect());
+    // The writer of the file adds the checksum.
+    assert_eq!(documented, common.into_iter().chain(["checksum"]).map(str::to_owned).collect());
     assert_eq!(table("### Kinds"), kinds);
     assert_eq!(table("### Claims"), described_claims);
 }
