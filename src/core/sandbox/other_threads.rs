@@ -111,7 +111,7 @@ pub(crate) fn epolls_of(eventfd: i32) -> Vec<usize> {
 
 /// Notes the `wait` of a thread outside all runs, for as long as it lasts.
 pub(crate) fn waiting<R>(futex: usize, expected: u32, wait: impl FnOnce() -> R) -> R {
-    let (result, waker) = noted(futex, expected, SEQUENCE.fetch_add(1, SeqCst), wait);
+    let (result, waker) = noted(futex, expected, true, wait);
     if waker != Waker::Other {
         WORK.set((waker, now()));
     }
@@ -124,16 +124,23 @@ pub(crate) fn waiting_in_node<R>(
     expected: u32,
     wait: impl FnOnce() -> R,
 ) -> (R, bool) {
-    let (result, waker) = noted(futex, expected, u64::MAX, wait);
+    let (result, waker) = noted(futex, expected, false, wait);
     (result, waker == Waker::Test)
 }
 
-fn noted<R>(futex: usize, expected: u32, since: u64, wait: impl FnOnce() -> R) -> (R, Waker) {
+fn noted<R>(
+    futex: usize,
+    expected: u32,
+    may_be_idle: bool,
+    wait: impl FnOnce() -> R,
+) -> (R, Waker) {
     let is_taken = |place: &&Wait| place.futex.compare_exchange(0, futex, SeqCst, SeqCst).is_ok();
     let Some(place) = places(futex).iter().find(is_taken) else { return (wait(), Waker::Other) };
     place.waker.store(Waker::Other as u8, SeqCst);
     place.expected.store(expected, SeqCst);
-    place.since.store(since, SeqCst);
+    if may_be_idle {
+        place.since.store(SEQUENCE.fetch_add(1, SeqCst), SeqCst);
+    }
 
     let result = wait();
     let waker = [Waker::Other, Waker::Test, Waker::Worker, Waker::Node]
@@ -151,8 +158,10 @@ pub(crate) fn is_mutex(futex: usize, value: impl Fn() -> u32) -> bool {
 
 /// Whether threads wait for this futex, and all have done so since before `moment`.
 pub(crate) fn are_idle(futex: usize, moment: u64) -> bool {
-    waits_for(futex).next().is_some()
-        && waits_for(futex).all(|wait| wait.since.load(SeqCst) < moment)
+    // A wait may end at any time, and another may take its place. So each is seen only once.
+    let is_idle =
+        |wait: &Wait| wait.since.load(SeqCst) < moment && wait.futex.load(SeqCst) == futex;
+    waits_for(futex).map(is_idle).reduce(|all, is_idle| all && is_idle).unwrap_or(false)
 }
 
 /// Notes that a futex is about to be woken.
@@ -160,5 +169,26 @@ pub(crate) fn note_wake(futex: usize, waker: Waker) {
     for wait in waits_for(futex) {
         wait.since.store(u64::MAX, SeqCst);
         wait.waker.fetch_max(waker as u8, SeqCst);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_stops_waiting_is_never_taken_for_an_idle_thread() {
+        let word = AtomicU32::new(CONTENDED);
+        let futex = word.as_ptr().addr();
+        thread::scope(|scope| {
+            let wait = || (0..100_000).for_each(|_| _ = waiting_in_node(futex, CONTENDED, || ()));
+            let node = scope.spawn(wait);
+            while !node.is_finished() {
+                assert!(!are_idle(futex, now() + 1));
+            }
+        });
+        assert!(waiting(futex, 0, || are_idle(futex, now())));
     }
 }
