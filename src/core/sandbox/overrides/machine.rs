@@ -25,7 +25,7 @@ pub(super) const ASSERTIONS: Fd = Fd::MAX;
 static HAS_STOP_HANDLER: AtomicBool = AtomicBool::new(false);
 
 unsafe extern "C" {
-    fn secure_getenv(name: *const c_char) -> *mut c_char;
+    static mut environ: *const *mut c_char;
 }
 
 overrides! {
@@ -74,7 +74,7 @@ overrides! {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getenv(name: *const c_char) -> *mut c_char {
     // SAFETY: the caller provides a name that ends with a zero.
-    let (real, name) = unsafe { (secure_getenv(name), CStr::from_ptr(name).to_bytes()) };
+    let (real, name) = unsafe { (real_variable(name), CStr::from_ptr(name).to_bytes()) };
     let is_proxy = name.last_chunk::<6>().is_some_and(|end| end.eq_ignore_ascii_case(b"_proxy"));
 
     match posix() {
@@ -89,6 +89,26 @@ unsafe extern "C" fn getenv(name: *const c_char) -> *mut c_char {
         }
         _ => real,
     }
+}
+
+/// The value of a variable in the real environment, or null.
+///
+/// # Safety
+/// `name` must end with a zero, and no other thread may be changing the environment.
+unsafe fn real_variable(name: *const c_char) -> *mut c_char {
+    // SAFETY: the environment is null, or a list of texts that ends with null. An entry that begins
+    // with the name has at least one more byte.
+    unsafe {
+        let length = libc::strlen(name);
+        let mut entries = environ;
+        while let Some(&entry) = entries.as_ref().filter(|entry| !entry.is_null()) {
+            if libc::strncmp(entry, name, length) == 0 && *entry.add(length).cast::<u8>() == b'=' {
+                return entry.add(length + 1);
+            }
+            entries = entries.add(1);
+        }
+    }
+    ptr::null_mut()
 }
 
 /// Serves uname(2) with the name of the running node.
