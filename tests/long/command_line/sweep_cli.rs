@@ -291,7 +291,9 @@ fn an_interrupted_sweep_exits_cleanly_and_reports_its_failures() {
         runs >= 3 && failures.iter().all(|one| one["seed"].as_u64() <= Some(runs)),
         "{document}"
     );
-    assert_eq!(place.read("out.json"), out(&output));
+    let mut saved: Value = serde_json::from_str(&place.read("out.json")).expect("a document");
+    assert!(saved.as_object_mut().expect("an object").remove("checksum").is_some());
+    assert_eq!(saved, document);
     assert_eq!(place.read("split.seeds.jsonl").lines().count(), failures.len());
 }
 
