@@ -40,12 +40,12 @@ pub(crate) struct Portability {
 }
 
 impl Portability {
-    pub fn new(is_declared: bool) -> Self {
+    pub(crate) fn new(is_declared: bool) -> Self {
         Self { is_declared, ..Self::default() }
     }
 
     /// Fails a process that has the declaration, and makes this call of the C library itself.
-    pub fn check(&self, call: &'static str) -> io::Result<()> {
+    pub(crate) fn check(&self, call: &'static str) -> io::Result<()> {
         if self.is_declared && self.own_calls.load(Ordering::Relaxed) == 0 {
             return Err(refuse(Escape::NotPortable(call)));
         }
@@ -53,7 +53,7 @@ impl Portability {
     }
 
     /// The same for the start of a thread of tokio's pool, which the entries of a directory use.
-    pub fn check_thread(&self) {
+    pub(crate) fn check_thread(&self) {
         if !self.has_had_own_call.load(Ordering::Relaxed) {
             _ = self.check("tokio::task::spawn_blocking");
         }

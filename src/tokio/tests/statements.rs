@@ -673,6 +673,7 @@ fn each_method_of_the_builders_has_a_row() {
         include_str!("../../builder/nodes.rs"),
         include_str!("../../builder/cluster_methods.rs"),
         include_str!("../cluster.rs"),
+        include_str!("../portable.rs"),
         include_str!("../traced.rs"),
     ];
 
