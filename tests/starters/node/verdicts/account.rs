@@ -100,15 +100,10 @@ fn outcome_with_files(faults: &[Fault], use_folder: fn(&Path)) -> Option<String>
 
 #[test]
 fn state_in_real_files_does_not_pass_for_survival() {
-    let stores: [fn(&Path); 4] = [
+    let stores: [fn(&Path); 3] = [
         |folder| {
             _ = fs::read(folder.join("state"));
             _ = fs::write(folder.join("./state"), "1");
-        },
-        |folder| {
-            _ = fs::write(folder.join("new"), "1");
-            _ = fs::rename(folder.join("new"), folder.join("state"));
-            _ = fs::read(folder.join("state"));
         },
         |folder| {
             _ = OpenOptions::new().read(true).append(true).create(true).open(folder.join("state"));
@@ -126,6 +121,13 @@ fn state_in_real_files_does_not_pass_for_survival() {
         }
         assert_eq!(outcome_with_files(&[], store), None, "it does not claim to survive a crash");
     }
+
+    let replace = |folder: &Path| {
+        _ = fs::write(folder.join("new"), "1");
+        _ = fs::rename(folder.join("new"), folder.join("state"));
+    };
+    let message = outcome_with_files(&[], replace).expect("the test fails, whatever it survives");
+    assert_says(&message, "removes or renames the real file");
 }
 
 #[test]
@@ -136,7 +138,7 @@ fn a_logger_and_a_fixture_are_harmless() {
 
         let path = folder.join("log");
         if path.metadata().is_ok_and(|log| log.len() > 20) {
-            _ = fs::rename(&path, folder.join("log.1"));
+            return;
         }
         let log = OpenOptions::new().append(true).create(true).open(path);
         writeln!(log.expect("there is room"), "a line").expect("there is room");
