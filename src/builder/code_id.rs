@@ -13,7 +13,7 @@ pub struct CodeId {
     /// Tells apart the values of that type, if it has several: the address of a function, or a new
     /// number for each closure that captures variables, because those cannot be compared.
     pub(crate) instance: Option<usize>,
-    /// What it captures, if that can be compared with another process.
+    /// Its captured value, if that can be compared between processes.
     pub(crate) scalar: Option<u64>,
 }
 

@@ -61,7 +61,7 @@ pub struct FixQuestion<'a> {
     pub stop: &'a (dyn Fn() -> bool + Sync),
 }
 
-/// What a command and a test do differently: their output.
+/// The output of a replay, which differs between a command and a test.
 pub trait Replayer {
     /// The error that ends the command or the test.
     type Error;
@@ -112,7 +112,10 @@ pub fn judge_fix<R: Replayer>(
     match mismatch.map_err(|error| replayer.cannot_run(&error))? {
         Some(mismatch) => {
             let is_leak = matches!(mismatch, ReplayMismatch::NotDeterministic);
-            let reason = change.filter(|_| !is_leak).unwrap_or_else(|| mismatch.to_string());
+            let reason = match change {
+                Some(change) if !is_leak => change,
+                _ => mismatch.to_string(),
+            };
             replayer.notice(&format!("this is not the run that {file} records: {reason}"));
         }
         None if run.is_partial() => {}

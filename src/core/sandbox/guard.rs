@@ -87,7 +87,7 @@ pub(crate) struct Call<'a> {
     pub is_null_device: fn(c_int) -> bool,
 }
 
-/// What becomes of a [`Call`].
+/// The guard's decision about a [`Call`].
 pub(crate) enum Decision {
     /// The kernel executes it.
     Execute,

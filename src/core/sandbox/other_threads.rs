@@ -30,7 +30,7 @@ const CONTENDED: u32 = 2;
 const DESCRIPTORS_MAX: usize = 1 << 16;
 
 thread_local! {
-    /// Who has given this thread its latest work, and when.
+    /// The thread that has last woken this one, and the sequence number of that moment.
     static WORK: Cell<(Waker, u64)> = const { Cell::new((Waker::Test, 0)) };
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn works_for_node() -> bool {
     matches!(WORK.get().0, Waker::Worker | Waker::Node)
 }
 
-/// What this thread, which is outside all runs, is to those that wait for this futex. It can pass a
+/// The role of this thread, which is outside all runs, when it wakes this futex. It can pass a
 /// node's work on only to threads that were idle with it. Any other one waits for a result.
 pub(crate) fn outside_waker(futex: usize) -> Waker {
     match WORK.get() {

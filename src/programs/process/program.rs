@@ -378,7 +378,9 @@ impl Node for Program {
             }
             Err(StartError::Program(reason)) => return self.fail(&reason, ctx),
         }
-        if let Some(kernel) = self.guest.kernel().filter(|_| self.is_service()) {
+        if self.is_service()
+            && let Some(kernel) = self.guest.kernel()
+        {
             kernel.record_sockets(ctx.machine());
         }
         self.send_init(ctx);

@@ -49,7 +49,7 @@ impl Start {
     }
 }
 
-/// What a process knows about its paths.
+/// The state with which a process resolves its paths.
 pub(crate) struct Paths {
     owners: Arc<Mutex<Owners>>,
     /// The directory that it has meant when it has last named the root of its disk.

@@ -165,7 +165,8 @@ fn install_filter() -> c_int {
         libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_usize, 0_usize, 0_usize, 0_usize);
         // Without this flag, some kernels slow the thread down to protect it from speculation.
         // Valgrind refuses this call, but would pass `prctl` on and then filter itself.
-        let (mode, flags) = (libc::SECCOMP_SET_MODE_FILTER, libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW);
+        let mode = libc::SECCOMP_SET_MODE_FILTER;
+        let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
         libc::syscall(libc::SYS_seccomp, c_long::from(mode), flags, &raw const program) as c_int
     }
 }

@@ -59,7 +59,7 @@ thread_local! {
     static WATCHED: RefCell<Vec<(usize, Baseline)>> = const { RefCell::new(Vec::new()) };
 }
 
-/// What a copy does to some statics before the run.
+/// The change that a forked copy makes to some statics before the run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Treatment {
     /// Nothing. This shows the statics that the nodes change in each run, such as a counter.

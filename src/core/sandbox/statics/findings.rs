@@ -1,4 +1,4 @@
-//! What is known about the statics of a run. These types exist on all platforms.
+//! The results of the check of a run's statics. These types exist on all platforms.
 
 /// A static that has not kept its first value. Any thread of the program may be the cause.
 #[derive(Clone, Copy, Debug)]

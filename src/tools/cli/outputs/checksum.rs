@@ -164,7 +164,7 @@ impl<F: Write + Seek> Write for CaptureWriter<F> {
     }
 }
 
-/// What an existing file is to an output.
+/// The relation of an existing file to the output that would replace it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Existing {
     /// It is empty, as one from `mktemp` is, or has only a few blanks.
