@@ -199,16 +199,21 @@ impl Simulation {
         RunDisks { after_power_failure: disks, at_end }
     }
 
-    /// Runs all events up to a time, by which the nodes have stopped. Returns their disks, for the
-    /// start of other runs.
+    /// Starts only one node, and runs all events up to a time by which it has stopped. Returns its
+    /// disk, for the start of other runs.
     ///
     /// # Panics
     /// If node code panics.
     #[must_use]
-    pub fn first_disks_at(mut self, time: Instant) -> Vec<DiskImage> {
+    pub fn first_disk_at(mut self, node: NodeId, time: Instant) -> DiskImage {
+        // The other nodes count as started and stopped.
+        for other in self.machines.iter_mut().filter(|machine| machine.id != node) {
+            other.incarnation += 1;
+        }
+
         self.run_to(time, &mut |_| {});
         self.drop_nodes();
-        self.machines.iter_mut().map(|machine| machine.disk.take_image(time)).collect()
+        self.machines[node.index()].disk.take_image(time)
     }
 
     /// Gives the first nodes these disks, at the start and after each wipe.

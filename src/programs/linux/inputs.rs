@@ -7,6 +7,8 @@
 //! All kernels of a run are on one thread, which holds this state. Outside [`with_inputs`],
 //! programs see the machine as it is. Paths are those that programs see, unless they are *real*.
 
+mod cache;
+mod dependencies;
 mod machine;
 mod search_path;
 mod view;
@@ -23,6 +25,9 @@ use elara_base::system::inputs::{
 };
 use nix::libc;
 
+pub use self::cache::cached;
+pub(crate) use self::dependencies::note_placement_seen;
+pub use self::dependencies::was_placement_seen;
 pub(crate) use self::machine::RealFile;
 pub use self::machine::own_inputs;
 use self::view::{Restoration, View};
@@ -197,11 +202,15 @@ pub(crate) fn follow_program_link(link: &Path, environment: &mut [Vec<u8>]) -> O
 
 /// The file at an absolute path that leads through no symbolic link.
 pub(crate) fn look_up(path: &Path) -> RealFile {
-    in_run(|run| run.look_up(path)).unwrap_or_else(|| machine::look_up(path))
+    let file = in_run(|run| run.look_up(path)).unwrap_or_else(|| machine::look_up(path));
+    dependencies::note_look_up(path, &file);
+    file
 }
 
 pub(crate) fn list(directory: &Path) -> Vec<ListedName> {
-    in_run(|run| run.list(directory)).unwrap_or_else(|| machine::list(directory))
+    let names = in_run(|run| run.list(directory)).unwrap_or_else(|| machine::list(directory));
+    dependencies::note_listing(directory, &names);
+    names
 }
 
 /// The real path of the file at an absolute path that leads through no symbolic link.

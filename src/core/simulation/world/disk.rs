@@ -164,7 +164,7 @@ impl PowerLoss {
 }
 
 /// The content of a new disk. All of it is durable.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct DiskImage(Arc<FileTree>);
 
 /// One node's disk. The module's documentation states its rules.

@@ -9,6 +9,7 @@ use crate::arguments::Fd;
 use crate::call::Call;
 use crate::descriptors::Description;
 use crate::errno::{EAFNOSUPPORT, EINVAL, ENOTSOCK, EPERM, Result, ensure};
+use crate::inputs::note_placement_seen;
 use crate::memory::{Memory, Pointer};
 use crate::network::{Protocol, Socket};
 
@@ -78,6 +79,9 @@ fn install(call: &mut Call<'_>, protocol: Box<dyn Protocol>, flags: i32) -> Resu
 }
 
 pub(crate) fn socket(call: &mut Call<'_>, domain: i32, kind: i32, protocol: i32) -> Result<Fd> {
+    if domain != libc::AF_UNIX {
+        note_placement_seen();
+    }
     match call.kernel.network.open(domain, kind & !FLAGS, protocol) {
         Ok(protocol) => install(call, protocol, kind),
         Err(EAFNOSUPPORT) => {

@@ -19,7 +19,7 @@ use crate::inputs::search_path::pinned;
 const CHECKED_BYTES_MAX: u64 = 1 << 30;
 
 /// All that a program learns by looking up a path. Devices, sockets and FIFOs are absent.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum RealFile {
     Absent,
     Directory {

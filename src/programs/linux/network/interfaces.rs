@@ -8,6 +8,7 @@ use nix::libc;
 
 use super::address::{self, IpHost};
 use crate::errno::{ENODEV, ENOTTY, Result};
+use crate::inputs::note_placement_seen;
 use crate::memory::{Memory, Pointer, Structure};
 
 /// The size of `struct ifreq`, and the offset of the value after the name.
@@ -46,6 +47,7 @@ pub(super) const fn index_of(ip: IpAddr) -> i32 {
 }
 
 pub(super) fn interfaces(host: IpHost) -> [Interface; 2] {
+    note_placement_seen();
     let up = libc::IFF_UP | libc::IFF_RUNNING | libc::IFF_LOWER_UP;
     let [first, second, third, fourth] = host.address().octets();
 

@@ -27,6 +27,17 @@ const fn bit(sector: Sector) -> u64 {
 }
 
 impl Extent {
+    /// A bit for each stored sector, and the bytes of these sectors.
+    pub fn parts(&self) -> (u64, &[u8]) {
+        (self.stored, &self.bytes)
+    }
+
+    /// The extent with these [`parts`](Self::parts); `None` if they do not fit together.
+    pub fn of_parts(stored: u64, bytes: &[u8]) -> Option<Self> {
+        let fits = bytes.len() == stored.count_ones() as usize * SECTOR_BYTES;
+        fits.then(|| Self { stored, bytes: bytes.to_vec(), digest: OnceLock::new() })
+    }
+
     /// The number of bytes in its sectors.
     pub const fn size(&self) -> usize {
         self.bytes.len()

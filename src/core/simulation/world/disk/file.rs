@@ -55,6 +55,13 @@ impl FileContent {
         content
     }
 
+    /// A durable file of an image, whose last synced append begins at `len_before_append`.
+    pub fn of_image(bytes: SparseBytes, len_before_append: usize) -> Self {
+        let unsynced =
+            Differences { platter_len: bytes.len(), len_before_append, ..Differences::default() };
+        Self { bytes, unsynced, unreadable: Vec::new() }
+    }
+
     /// The bytes that the node sees.
     pub const fn bytes(&self) -> &SparseBytes {
         &self.bytes

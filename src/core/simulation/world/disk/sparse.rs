@@ -51,6 +51,15 @@ enum Replaced {
 }
 
 impl SparseBytes {
+    /// The bytes with these [`extents`](Self::extents) and this length.
+    pub fn of_extents(extents: Extents, len: usize) -> Self {
+        Self { size: extents.iter().map(|(_, extent)| extent.size()).sum(), extents, len }
+    }
+
+    pub const fn extents(&self) -> &Extents {
+        &self.extents
+    }
+
     pub const fn len(&self) -> usize {
         self.len
     }

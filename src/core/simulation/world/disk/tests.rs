@@ -7,6 +7,7 @@ mod background;
 mod faults;
 mod handlers;
 mod holes;
+mod images;
 mod inodes;
 mod journal;
 mod losses;

@@ -17,6 +17,7 @@
 mod attributes;
 mod change;
 mod durable;
+mod image;
 mod paths;
 #[cfg(test)]
 mod tests;

@@ -9,6 +9,7 @@ use crate::call::Call;
 use crate::files::HOME;
 use crate::files::proc::Source::{self, Computed, Link, Text};
 use crate::identity::{GROUP, USER, USER_NAME};
+use crate::inputs::note_placement_seen;
 use crate::network::address_of;
 
 /// The files, by path.
@@ -36,6 +37,7 @@ pub(super) const FILES: &[(&str, Source)] = &[
 ];
 
 fn hosts(call: &Call<'_>) -> String {
+    note_placement_seen();
     let mut text = String::from("127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n");
     for (node, name) in call.kernel.identity.hosts() {
         writeln!(text, "{} {name}", address_of(node)).expect("a string grows");
@@ -52,6 +54,7 @@ fn users(_: &Call<'_>) -> String {
 }
 
 fn machine_id(call: &Call<'_>) -> String {
+    note_placement_seen();
     let half = |number: u8| Digest::of(&(call.kernel.identity.node, number));
     format!("{:016x}{:016x}\n", half(0), half(1))
 }

@@ -16,6 +16,7 @@ use crate::clock::ClockKind;
 use crate::files::proc::Source::{self, Computed, Link, Text};
 use crate::files::proc::process::{is_runnable, ticks};
 use crate::identity::{FREE_MEMORY_BYTES, MEMORY_BYTES, RELEASE, VERSION};
+use crate::inputs::note_placement_seen;
 
 /// The files, by path.
 pub(super) const FILES: &[(&str, Source)] = &[
@@ -187,6 +188,7 @@ fn statistics(call: &Call<'_>) -> String {
 
 /// It changes when power fails, and not when only the program is restarted.
 fn boot_id(call: &Call<'_>) -> String {
+    note_placement_seen();
     let boot = (call.kernel.identity.node, call.machine.power_failures());
     uuid(Digest::of(&(boot, 0_u8)), Digest::of(&(boot, 1_u8)))
 }
@@ -215,6 +217,7 @@ fn uuid(high: u64, low: u64) -> String {
 /// The simulator's state of the machine, for `Machine::current` in a traced service. Its clocks are
 /// in nanoseconds, and its last lines are the fault points that fire.
 pub(super) fn state(call: &Call<'_>) -> String {
+    note_placement_seen();
     let machine = &call.machine;
     let wall = machine.wall_clock();
     let mut lines = vec![
