@@ -55,7 +55,7 @@ pub(crate) fn openat(
         (true, true) => Follow::Never,
     };
     let resolved = files::resolve_path(call, directory, &path, follow)?;
-    ensure(!(has(libc::O_CREAT) && resolved.has_slash), EISDIR)?;
+    ensure(!(has(libc::O_CREAT) && resolved.has_slash && resolved.is_entry()), EISDIR)?;
 
     let permissions = mode & 0o7777 & !call.process().directories.umask;
     let description = if has(libc::O_CREAT) && resolved.inode.is_none() {

@@ -158,9 +158,10 @@ pub(crate) fn rename(
     ensure(from.is_entry(), EBUSY)?;
     ensure(to.is_entry(), if may_replace { EBUSY } else { EEXIST })?;
 
-    let moved = from.existing()?;
+    ensure(from.inode.is_some(), ENOENT)?;
     ensure(to.inode.is_none() || may_replace, EEXIST)?;
     let other = if is_exchange { Some(to.existing()?) } else { to.inode.clone() };
+    let moved = from.existing()?;
     ensure(is_exchange || !to.has_slash || moved.is_directory(), ENOTDIR)?;
 
     // Neither inode may contain the other one.
