@@ -6,6 +6,7 @@
 #[cfg(target_os = "linux")]
 pub(crate) mod errors;
 
+use std::ffi::OsString;
 use std::io::{self, ErrorKind, Result, SeekFrom};
 use std::mem::MaybeUninit;
 use std::net::{IpAddr, Shutdown, SocketAddr};
@@ -46,16 +47,48 @@ pub struct Status {
     pub inode: u64,
     /// The type and the permissions.
     pub mode: u32,
+    /// The link count.
+    pub links: u32,
     /// The length, in bytes.
     pub len: u64,
-    /// The time of the last change, since 1970.
+    /// The number of bytes that are not in holes.
+    pub data_bytes: u64,
+    /// The time of the last access, since 1970.
+    pub accessed: Duration,
+    /// The time of the last change of the content.
     pub modified: Duration,
+    /// The time of the last change of the content or the attributes.
+    pub changed: Duration,
+    /// The time of its creation.
+    pub created: Duration,
+}
+
+/// A time that utimensat(2) gives a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum NewTime {
+    /// The one that it has.
+    Unchanged,
+    /// The present.
+    Now,
+    /// This one, since 1970.
+    At(Duration),
+}
+
+/// What renameat2(2) does if the new name is in use.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum IfExists {
+    /// The other inode loses that name.
+    Replace,
+    /// `RENAME_NOREPLACE`.
+    Fail,
+    /// `RENAME_EXCHANGE`, which also needs the name to be in use.
+    Exchange,
 }
 
 /// An entry of a directory.
 pub struct Entry {
     /// Its name.
-    pub name: String,
+    pub name: OsString,
     /// The number of its inode.
     pub inode: u64,
     /// Whether it is a directory.
@@ -97,6 +130,7 @@ pub trait Posix {
     fn dup(&self, fd: Fd) -> Result<Fd>;
     fn status_flags(&self, fd: Fd) -> Result<i32>;
     fn set_nonblocking(&self, fd: Fd, is_nonblocking: bool) -> Result<()>;
+    fn set_appending(&self, fd: Fd, appends: bool) -> Result<()>;
     fn read(&self, fd: Fd, buffer: &mut [MaybeUninit<u8>], offset: Option<u64>) -> Result<usize>;
     fn write(&self, fd: Fd, parts: &[&[u8]], offset: Option<u64>) -> Result<usize>;
 
@@ -118,12 +152,12 @@ pub trait Posix {
     fn stat(&self, at: Location<'_>) -> Result<Status>;
     fn realpath(&self, at: Location<'_>) -> Result<PathBuf>;
     fn chmod(&self, at: Location<'_>, mode: u32) -> Result<()>;
-    /// Sets the time of the last change, to the present if it is `None`.
-    fn set_modified(&self, at: Location<'_>, time: Option<Duration>) -> Result<()>;
+    /// Sets the times of the last access and of the last change of the content.
+    fn set_times(&self, at: Location<'_>, times: [NewTime; 2]) -> Result<()>;
     fn mkdir(&self, at: Location<'_>, mode: u32) -> Result<()>;
     fn rmdir(&self, at: Location<'_>) -> Result<()>;
     fn unlink(&self, at: Location<'_>) -> Result<()>;
-    fn rename(&self, from: Location<'_>, to: Location<'_>) -> Result<()>;
+    fn rename(&self, from: Location<'_>, to: Location<'_>, if_exists: IfExists) -> Result<()>;
     fn link(&self, from: Location<'_>, to: Location<'_>) -> Result<()>;
     fn list(&self, fd: Fd) -> Result<Vec<Entry>>;
     fn seek(&self, fd: Fd, to: SeekFrom) -> Result<u64>;

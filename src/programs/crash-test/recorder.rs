@@ -363,6 +363,15 @@ impl InodeDriver for Recorder {
         self.call(move |disk| disk.install(&path, &attributes, content.as_deref()))
     }
 
+    fn hold(&mut self, path: &str) -> DiskResult<FileId> {
+        let path = path.to_owned();
+        self.call(move |disk| disk.hold(&path))
+    }
+
+    fn links(&self, target: DiskTarget<'_>) -> DiskResult<u32> {
+        self.disk.links(target)
+    }
+
     fn metadata(&self, target: DiskTarget<'_>) -> DiskResult<DiskMetadata> {
         self.disk.metadata(target)
     }

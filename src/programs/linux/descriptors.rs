@@ -127,6 +127,8 @@ pub(crate) struct Status {
     pub accessed: Duration,
     pub modified: Duration,
     pub changed: Duration,
+    /// Only `statx` has it, and only for the inodes of the tree.
+    pub created: Option<Duration>,
 }
 
 impl Status {

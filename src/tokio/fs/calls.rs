@@ -1,165 +1,159 @@
-//! The system calls on paths of the simulated disk, with the errors of Linux. Our own types make
-//! them, and so do the calls of the C library.
+//! The system calls on names of the simulated disk, with the errors of Linux, in its order. Our own
+//! types make them, and so do the calls of the C library.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::io::ErrorKind;
-use std::time::Duration;
 
 use elara_base::node::context::Disk;
-use elara_base::node::disk::{DiskResult, OpenMode};
+use elara_base::node::disk::OpenMode;
 use elara_base::node::inodes::DiskTarget;
+use elara_base::node::layout::{join, unescape};
 use elara_base::primitives::digest::Digest;
-use elara_base::primitives::ids::NodeId;
-use elara_sandbox::posix::{Entry, Status};
+use elara_sandbox::posix::{Entry, IfExists};
 
+use super::attributes::{initialise, touch_parent, update_change_time, visible_inode};
+use super::paths::{End, PathArgument, ResolvedPath};
 use crate::process::{JobError, JobResult, Process};
 
-/// The permissions that a new file or directory does not get.
-const UMASK: u32 = 0o022;
-
-/// The bits of a mode that give the type.
-const DIRECTORY: u32 = 0o040_000;
-const FILE: u32 = 0o100_000;
-
-thread_local! {
-    /// The attributes of each node's inodes. They outlast its processes, and no fault changes them.
-    static ATTRIBUTES: RefCell<BTreeMap<(NodeId, u64), Attributes>> = RefCell::default();
-}
-
-#[derive(Clone, Copy)]
-struct Attributes {
-    /// They are reported, and never checked.
-    permissions: u32,
-    modified: Duration,
-}
-
-fn with_attributes<R>(
-    process: &Process,
-    inode: u64,
-    access: impl FnOnce(&mut Attributes) -> R,
-) -> R {
-    let of_root = Attributes { permissions: 0o755, modified: Duration::ZERO };
-    ATTRIBUTES.with_borrow_mut(|all| access(all.entry((process.host.id, inode)).or_insert(of_root)))
-}
-
-/// Gives a new inode its attributes.
-pub(super) fn initialise(process: &Process, inode: u64, mode: u32) {
-    let new = Attributes { permissions: mode & 0o7777 & !UMASK, modified: process.wall_time() };
-    with_attributes(process, inode, |attributes| *attributes = new);
-}
-
-/// Sets the time of the last change, to the present if it is `None`.
-pub(crate) fn set_modified(process: &Process, inode: u64, time: Option<Duration>) {
-    let time = time.unwrap_or_else(|| process.wall_time());
-    with_attributes(process, inode, |attributes| attributes.modified = time);
-}
-
-pub(crate) fn chmod(
-    process: &Process,
-    disk: &mut Disk<'_>,
-    target: DiskTarget<'_>,
-    mode: u32,
-) -> JobResult<()> {
-    let inode = disk.metadata(target)?.inode;
-    with_attributes(process, inode, |attributes| attributes.permissions = mode & 0o7777);
-    Ok(())
-}
-
-pub(crate) fn status(
-    process: &Process,
-    disk: &mut Disk<'_>,
-    target: DiskTarget<'_>,
-) -> JobResult<Status> {
-    let found = disk.metadata(target)?;
-    let Attributes { permissions, modified } = with_attributes(process, found.inode, |it| *it);
-    let mode = permissions | if found.is_directory { DIRECTORY } else { FILE };
-    Ok(Status { inode: visible_inode(found.inode), mode, len: found.len, modified })
-}
-
-/// The disk's root has the number 0, which programs take for no inode. On ext4 it has 2.
-const fn visible_inode(inode: u64) -> u64 {
-    inode + 2
-}
+/// The bits of a mode that mkdir(2) takes.
+const DIRECTORY_PERMISSIONS: u32 = 0o1777;
 
 pub(crate) fn mkdir(
     process: &Process,
     disk: &mut Disk<'_>,
-    path: &str,
+    at: &PathArgument,
     mode: u32,
 ) -> JobResult<()> {
-    disk.create_directory(path)?;
-    initialise(process, disk.metadata(DiskTarget::Path(path))?.inode, mode);
+    let at = at.resolve(disk)?;
+    disk.create_directory(&at.path)?;
+    Ok(initialise(process, disk, &at.path, mode & DIRECTORY_PERMISSIONS)?)
+}
+
+pub(crate) fn rmdir(process: &Process, disk: &mut Disk<'_>, at: &PathArgument) -> JobResult<()> {
+    let at = at.resolve(disk)?;
+    require(at.end != End::Dot, ErrorKind::InvalidInput)?;
+    require(at.end != End::DotDot, ErrorKind::DirectoryNotEmpty)?;
+    require(at.end != End::Root, ErrorKind::ResourceBusy)?;
+    require(disk.names(&at.path)?.is_empty(), ErrorKind::DirectoryNotEmpty)?;
+    remove(process, disk, &at.path)
+}
+
+pub(crate) fn unlink(process: &Process, disk: &mut Disk<'_>, at: &PathArgument) -> JobResult<()> {
+    let at = at.resolve(disk)?;
+    require(!at.existing()?.is_directory, ErrorKind::IsADirectory)?;
+    remove(process, disk, &at.path)
+}
+
+/// Removes the name of a file or of an empty directory.
+pub(super) fn remove(process: &Process, disk: &mut Disk<'_>, path: &str) -> JobResult<()> {
+    let inode = disk.hold(path)?;
+    let removed = disk.remove(path).and_then(|()| {
+        touch_parent(process, disk, path)?;
+        update_change_time(process, disk, DiskTarget::Open(inode))
+    });
+    disk.close(inode);
+    Ok(removed?)
+}
+
+pub(crate) fn rename(
+    process: &Process,
+    disk: &mut Disk<'_>,
+    from: &PathArgument,
+    to: &PathArgument,
+    if_exists: IfExists,
+) -> JobResult<()> {
+    let from = from.resolve(disk)?;
+    let to = to.resolve(disk)?;
+    check_rename(disk, &from, &to, if_exists)?;
+    if to.found.as_ref().map(|found| found.inode) == Some(from.existing()?.inode) {
+        return Ok(());
+    }
+
+    if if_exists == IfExists::Exchange {
+        disk.exchange(&from.path, &to.path)?;
+    } else {
+        disk.rename(&from.path, &to.path)?;
+    }
+    touch_parent(process, disk, &from.path)?;
+    touch_parent(process, disk, &to.path)?;
+    Ok(update_change_time(process, disk, to.target())?)
+}
+
+/// The simulated disk has few kinds of errors, so these checks produce those of rename(2).
+fn check_rename(
+    disk: &mut Disk<'_>,
+    from: &ResolvedPath,
+    to: &ResolvedPath,
+    if_exists: IfExists,
+) -> JobResult<()> {
+    let is_exchange = if_exists == IfExists::Exchange;
+    require(from.end == End::Name, ErrorKind::ResourceBusy)?;
+    require(to.end == End::Name || if_exists == IfExists::Fail, ErrorKind::ResourceBusy)?;
+    require(to.end == End::Name, ErrorKind::AlreadyExists)?;
+
+    require(from.found.is_some(), ErrorKind::NotFound)?;
+    require(to.found.is_none() || if_exists != IfExists::Fail, ErrorKind::AlreadyExists)?;
+    if is_exchange {
+        to.existing()?;
+    }
+    let moves_directory = from.existing()?.is_directory;
+    require(moves_directory || is_exchange || !to.has_slash, ErrorKind::NotADirectory)?;
+
+    // A directory can neither move into itself nor replace one of its ancestors.
+    require(!to.path.starts_with(&format!("{}/", from.path)), ErrorKind::InvalidInput)?;
+    let error = if is_exchange { ErrorKind::InvalidInput } else { ErrorKind::DirectoryNotEmpty };
+    require(!from.path.starts_with(&format!("{}/", to.path)), error)?;
+
+    if to.is_directory() && !is_exchange && from.path != to.path {
+        require(moves_directory, ErrorKind::IsADirectory)?;
+        require(disk.names(&to.path)?.is_empty(), ErrorKind::DirectoryNotEmpty)?;
+    }
     Ok(())
 }
 
-pub(crate) fn rmdir(disk: &mut Disk<'_>, path: &str) -> JobResult<()> {
-    require(disk.names(path)?.is_empty(), ErrorKind::DirectoryNotEmpty)?;
-    Ok(disk.remove(path)?)
-}
-
-pub(crate) fn unlink(disk: &mut Disk<'_>, path: &str) -> JobResult<()> {
-    require(!is_directory(disk, path)?, ErrorKind::IsADirectory)?;
-    Ok(disk.remove(path)?)
-}
-
-pub(crate) fn rename(disk: &mut Disk<'_>, from: &str, to: &str) -> JobResult<()> {
-    // The simulated disk has few kinds of errors, so these checks produce those of Linux.
-    for path in [from, to] {
-        let (parent, _) = path.rsplit_once('/').unwrap_or_default();
-        require(is_directory(disk, parent)?, ErrorKind::NotADirectory)?;
-    }
-
-    let moves_directory = is_directory(disk, from)?;
-    // A directory can neither move into itself nor replace one of its ancestors.
-    require(!to.starts_with(&format!("{from}/")), ErrorKind::InvalidInput)?;
-    require(!from.starts_with(&format!("{to}/")), ErrorKind::DirectoryNotEmpty)?;
-    if from != to && is_directory(disk, to) == Ok(true) {
-        require(moves_directory, ErrorKind::IsADirectory)?;
-        require(disk.names(to)?.is_empty(), ErrorKind::DirectoryNotEmpty)?;
-    }
-
-    Ok(disk.rename(from, to)?)
-}
-
-pub(crate) fn link(disk: &mut Disk<'_>, from: &str, to: &str) -> JobResult<()> {
+pub(crate) fn link(
+    process: &Process,
+    disk: &mut Disk<'_>,
+    from: &PathArgument,
+    to: &PathArgument,
+) -> JobResult<()> {
+    let from = from.resolve(disk)?;
+    let is_directory = from.existing()?.is_directory;
+    let to = to.resolve(disk)?;
+    require(to.found.is_none(), ErrorKind::AlreadyExists)?;
+    require(!to.has_slash, ErrorKind::NotFound)?;
     // Linux refuses a hard link to a directory with `EPERM`.
-    require(!is_directory(disk, from)?, ErrorKind::PermissionDenied)?;
-    let file = disk.open(from, OpenMode::Existing)?;
-    let linked = disk.link(file, to);
+    require(!is_directory, ErrorKind::PermissionDenied)?;
+
+    let file = disk.open(&from.path, OpenMode::Existing)?;
+    let linked = disk.link(file, &to.path);
     disk.close(file);
-    Ok(linked?)
+    linked?;
+    touch_parent(process, disk, &to.path)?;
+    Ok(update_change_time(process, disk, to.target())?)
 }
 
 /// The entries of a directory, sorted by the hashes of their names as on ext4.
-pub(crate) fn list(
-    process: &Process,
-    disk: &mut Disk<'_>,
-    directory: &str,
-) -> JobResult<Vec<Entry>> {
+pub(crate) fn list(disk: &mut Disk<'_>, directory: &str) -> JobResult<Vec<Entry>> {
     let mut names = disk.list(directory)?;
     names.sort_by_key(Digest::of);
 
     let mut entries = Vec::new();
-    for name in names {
-        let found = disk.metadata(DiskTarget::Path(&joined(directory, &name)))?;
+    for on_disk in names {
+        // The program does not see the reserved names.
+        let Some(name) = unescape(&on_disk).map(os_string) else { continue };
+        let found = disk.metadata(DiskTarget::Path(&join(directory, &on_disk)))?;
         let inode = visible_inode(found.inode);
-        let name = match directory {
-            "" => process.paths().listed_name(&name).map(String::from),
-            _ => Some(name),
-        };
-        entries.extend(name.map(|name| Entry { name, inode, is_directory: found.is_directory }));
+        entries.push(Entry { name, inode, is_directory: found.is_directory });
     }
     Ok(entries)
 }
 
-/// The path of an entry of a directory.
-pub(super) fn joined(directory: &str, name: &str) -> String {
-    if directory.is_empty() { name.to_owned() } else { format!("{directory}/{name}") }
-}
-
-pub(super) fn is_directory(disk: &mut Disk<'_>, path: &str) -> DiskResult<bool> {
-    Ok(disk.metadata(DiskTarget::Path(path))?.is_directory)
+pub(crate) fn os_string(bytes: Vec<u8>) -> OsString {
+    #[cfg(unix)]
+    return std::os::unix::ffi::OsStringExt::from_vec(bytes);
+    #[cfg(not(unix))]
+    String::from_utf8_lossy(&bytes).into_owned().into()
 }
 
 /// Fails the job with the error `otherwise`, unless `condition` holds.

@@ -5,13 +5,13 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use elara_base::node::context::Disk;
-use elara_base::node::inodes::DiskTarget;
+use elara_base::node::inodes::DiskMetadata;
 
 use super::File;
 use super::calls;
+use super::paths::PathArgument;
 use crate::handle::Either;
-use crate::process::{JobError, Process};
+use crate::process::Process;
 
 /// The part of [`std::fs::Metadata`] that the simulated disk has.
 #[derive(Clone, Debug)]
@@ -29,10 +29,9 @@ impl Metadata {
         }
     }
 
-    fn on_disk(disk: &mut Disk<'_>, target: DiskTarget<'_>) -> Result<Self, JobError> {
-        let found = disk.metadata(target)?;
+    const fn on_disk(found: &DiskMetadata) -> Self {
         let file_type = FileType { is_dir: found.is_directory, is_file: !found.is_directory };
-        Ok(Self { len: found.len, file_type })
+        Self { len: found.len, file_type }
     }
 
     /// The length of a file, in bytes.
@@ -65,8 +64,8 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     let Some(process) = Process::current() else {
         return Ok(Metadata::of_real(&tokio::fs::metadata(path).await?));
     };
-    let path = process.locate(path)?;
-    process.submit(move |disk| Metadata::on_disk(disk, DiskTarget::Path(&path))).await
+    let at = PathArgument::new(path)?;
+    process.submit(move |disk| Ok(Metadata::on_disk(at.resolve(disk)?.existing()?))).await
 }
 
 impl File {
@@ -78,7 +77,9 @@ impl File {
                 handle.wait_for_write().await?;
                 let file = std::sync::Arc::clone(&handle.file);
                 let process = &handle.file.process;
-                process.submit(move |disk| file.with_target(disk, Metadata::on_disk)).await
+                process
+                    .submit(move |disk| Ok(Metadata::on_disk(&disk.metadata(file.target())?)))
+                    .await
             }
         }
     }
@@ -110,10 +111,12 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     let path = path.as_ref().to_owned();
     let mut entries = Vec::new();
     if let Some(process) = Process::current() {
-        let directory = process.locate(&path)?;
-        let listed = std::sync::Arc::clone(&process)
-            .submit(move |disk| calls::list(&process, disk, &directory))
-            .await?;
+        let at = PathArgument::new(&path)?;
+        let listing = process.submit(move |disk| {
+            let directory = at.resolve(disk)?;
+            calls::list(disk, &directory.path)
+        });
+        let listed = listing.await?;
         entries.extend(listed.iter().map(|entry| DirEntry(path.join(&entry.name))));
     } else {
         let mut real = tokio::fs::read_dir(path).await?;

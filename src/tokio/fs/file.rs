@@ -1,17 +1,17 @@
 //! Open files.
 
-use std::io::{self, ErrorKind, IoSlice, SeekFrom};
+use std::io::{self, IoSlice, SeekFrom};
 use std::path::Path;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
-use super::calls::require;
 use super::open_file::Access;
+use super::paths::PathArgument;
 use super::simulated::SimulatedFile;
 use crate::handle::{Either, either};
-use crate::process::{JobResult, Process};
+use crate::process::Process;
 
 /// As [`tokio::fs::OpenOptions`].
 #[derive(Clone, Debug, Default)]
@@ -78,17 +78,23 @@ impl OpenOptions {
     }
 
     /// The flags of the call. It fails for the combinations that the standard library refuses.
-    pub(super) fn access(&self) -> JobResult<Access> {
+    fn access(&self) -> io::Result<Access> {
         let &Self { read, write, append, truncate, create, create_new, .. } = self;
         let is_valid = if append {
             !truncate || create_new
         } else {
             write || (read && !truncate && !create && !create_new)
         };
-        require(is_valid, ErrorKind::InvalidInput)?;
+        if !is_valid {
+            // Its error depends on the version. It comes before any system call.
+            let mut options = std::fs::OpenOptions::new();
+            options.read(read).write(write).append(append).truncate(truncate);
+            let opened = options.create(create).create_new(create_new).open("");
+            return Err(opened.expect_err("no file has an empty name"));
+        }
 
         let write = write || append;
-        let plain = Access { mode: 0o666, ..Access::default() };
+        let plain = Access { mode: super::FILE_MODE, ..Access::default() };
         Ok(Access { read, write, append, truncate, create, create_new, ..plain })
     }
 
@@ -97,8 +103,8 @@ impl OpenOptions {
         if let Some(process) = Process::current()
             && !self.has_others
         {
-            let path = process.locate(path)?;
-            let file = SimulatedFile::open(process, path, self.clone()).await?;
+            let at = PathArgument::new(path)?;
+            let file = SimulatedFile::open(process, at, self.access()?).await?;
             return Ok(File(Either::Simulated(file)));
         }
         Ok(File(Either::Real(self.real.open(path).await?)))

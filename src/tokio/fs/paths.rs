@@ -1,113 +1,205 @@
-//! Converts the paths of a node to those of its disk.
+//! Resolves the paths of a node to those of its disk. Source: `path_resolution`(7).
 //!
-//! The root of the disk has the entries of both the working directory and `/`, so that reports show
-//! a path much as the service has written it. If both have an entry of the same name, the one that
-//! is used later gets a suffix.
+//! The disk has the [layout](elara_base::node::layout) that the kernel gives it: the working
+//! directory is its root, and `/` is a directory with a reserved name. As in a traced node, the
+//! parent of the working directory is `/`. So no path on the disk depends on where the project is.
+//!
+//! A path is resolved in the job that uses it, and all that this needs to know is on the disk.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::env;
 use std::io::{self, ErrorKind};
-use std::path::{Component, Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::path::{self, Component, Path, PathBuf};
+use std::sync::Arc;
 
-use elara_base::node::disk::DiskError;
-use elara_base::node::inodes::DiskTarget;
-use elara_base::primitives::ids::NodeId;
-use elara_sandbox::posix::{exists_on_real_disk, is_folder_of_test, os_error};
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{DiskError, FileId};
+use elara_base::node::inodes::{DiskMetadata, DiskTarget};
+use elara_base::node::layout::{OUTSIDE, REMOVED, escape, join, whiteout};
+use elara_sandbox::posix::{exists_on_real_disk, is_folder_of_test};
 
-use super::calls;
-use crate::process::{Process, locked};
+use super::attributes;
+use super::calls::require;
+use super::open_file::OpenFile;
+use crate::process::JobResult;
 
-/// The longest name of a file, in bytes.
+/// The longest name of a file, and the longest path, in bytes.
 const NAME_BYTES_MAX: usize = 255;
+const PATH_BYTES_MAX: usize = 4_095;
 
 /// A process remembers this many of the paths that it has not found.
 const MISSING_MAX: usize = 8;
 
-thread_local! {
-    /// The owners of the entries in the root of each node's disk. They outlast its processes.
-    static OWNERS: RefCell<BTreeMap<NodeId, Arc<Mutex<Owners>>>> = RefCell::default();
+/// A path that a call has received.
+pub(crate) struct PathArgument {
+    /// The open directory at which it starts, in place of the working directory.
+    pub directory: Option<Arc<OpenFile>>,
+    pub path: PathBuf,
 }
 
-type Owners = BTreeMap<String, Start>;
-
-/// The directory at which a path starts.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Start {
-    #[default]
-    WorkingDirectory,
+/// The last component of a path.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum End {
+    Name,
+    Dot,
+    DotDot,
+    /// There is none: it is `/`, or the absolute path of the working directory.
     Root,
 }
 
-impl Start {
-    const fn suffix(self) -> &'static str {
-        match self {
-            Self::WorkingDirectory => " (in the working directory)",
-            Self::Root => " (in the root)",
+/// A path on the disk, whose parent is a directory.
+pub(crate) struct ResolvedPath {
+    pub path: String,
+    /// Its inode, if there is one.
+    pub(super) found: Option<DiskMetadata>,
+    pub(super) end: End,
+    /// Whether a slash follows the last name, which must therefore be that of a directory.
+    pub(super) has_slash: bool,
+}
+
+impl ResolvedPath {
+    /// The inode, for a call that needs one.
+    pub fn existing(&self) -> JobResult<&DiskMetadata> {
+        let found = self.found.as_ref().ok_or(DiskError::NotFound)?;
+        require(found.is_directory || !self.has_slash, ErrorKind::NotADirectory)?;
+        Ok(found)
+    }
+
+    pub(super) fn is_directory(&self) -> bool {
+        self.found.as_ref().is_some_and(|found| found.is_directory)
+    }
+
+    pub fn target(&self) -> DiskTarget<'_> {
+        DiskTarget::Path(&self.path)
+    }
+}
+
+impl PathArgument {
+    /// The argument of one of our own functions. Like the standard library, it refuses a zero.
+    pub fn new(path: impl AsRef<Path>) -> io::Result<Self> {
+        let path = path.as_ref().to_owned();
+        if path.as_os_str().as_encoded_bytes().contains(&0) {
+            let message = "file name contained an unexpected NUL byte";
+            return Err(io::Error::new(ErrorKind::InvalidInput, message));
+        }
+        Ok(Self { directory: None, path })
+    }
+
+    /// Follows the path, one component at a time. The last one need not exist. It takes no time.
+    pub fn resolve(&self, disk: &mut Disk<'_>) -> JobResult<ResolvedPath> {
+        let bytes = self.path.as_os_str().as_encoded_bytes();
+        require(!bytes.is_empty(), ErrorKind::NotFound)?;
+        require(bytes.len() <= PATH_BYTES_MAX, ErrorKind::InvalidFilename)?;
+
+        let (start, names) = split(&self.path);
+        let mut path = match &self.directory {
+            Some(directory) => directory.directory_path(disk)?,
+            None => start.to_owned(),
+        };
+        if self.path.has_root() {
+            install_directory(disk, start);
+            install_temporary_folders(disk, &self.path);
+        }
+
+        let mut found = disk.metadata(DiskTarget::Path(&path)).ok();
+        let mut end = End::Root;
+        for name in names {
+            require(found.ok_or(DiskError::NotFound)?.is_directory, ErrorKind::NotADirectory)?;
+            require(name.len() <= NAME_BYTES_MAX, ErrorKind::InvalidFilename)?;
+            (path, end) = match name {
+                b"." => (path, End::Dot),
+                b".." if path.is_empty() || path == OUTSIDE => {
+                    install_directory(disk, OUTSIDE);
+                    (OUTSIDE.to_owned(), End::DotDot)
+                }
+                b".." => (parent_of(&path).to_owned(), End::DotDot),
+                _ => (join(&path, &escape(name)), End::Name),
+            };
+            found = disk.metadata(DiskTarget::Path(&path)).ok();
+        }
+
+        let has_slash = end == End::Name && bytes.last().is_some_and(is_separator);
+        Ok(ResolvedPath { path, found, end, has_slash })
+    }
+}
+
+fn is_separator(byte: &u8) -> bool {
+    path::is_separator((*byte).into())
+}
+
+/// The directory of the disk at which a path starts, and its components from there.
+fn split(path: &Path) -> (&'static str, Vec<&[u8]>) {
+    let names_of = |path| {
+        let mut bytes = Path::as_os_str(path).as_encoded_bytes();
+        if let Some(Component::Prefix(drive)) = Path::components(path).next() {
+            bytes = &bytes[drive.as_os_str().len()..];
+        }
+        bytes.split(is_separator).filter(|name| !name.is_empty())
+    };
+    if !path.has_root() {
+        return ("", names_of(path).collect());
+    }
+    let Some(working) = env::current_dir().ok().filter(|working| path.starts_with(working)) else {
+        return (OUTSIDE, names_of(path).collect());
+    };
+
+    let mut names = names_of(path);
+    for _ in working.components().filter(|part| matches!(part, Component::Normal(_))) {
+        names.find(|name| *name != b".");
+    }
+    ("", names.collect())
+}
+
+/// The directory of a path of the disk.
+pub(super) fn parent_of(path: &str) -> &str {
+    path.rsplit_once('/').unwrap_or_default().0
+}
+
+/// Adds a directory as if it had always been there, unless its name is in use. Returns `false` if
+/// its parent is missing.
+fn install_directory(disk: &mut Disk<'_>, path: &str) -> bool {
+    let installed = disk.install(path, &attributes::initial(true).encode(), None);
+    matches!(installed, Ok(()) | Err(DiskError::Exists))
+}
+
+/// A program may expect its temporary folder on an empty disk, and those that the test has created
+/// there. Installs the ones in which this absolute path lies. Each gets a whiteout, so that it
+/// stays away if the program removes it.
+fn install_temporary_folders(disk: &mut Disk<'_>, path: &Path) {
+    // The project itself may be in the temporary folder, and its folders do not count.
+    let working = env::current_dir().ok().filter(|working| path.starts_with(working));
+    let contains_path = |root: &PathBuf| {
+        path.starts_with(root) && working.as_ref().is_none_or(|working| root.starts_with(working))
+    };
+    let roots = ["/tmp".into(), env::temp_dir()];
+    if !roots.iter().any(contains_path) {
+        return;
+    }
+    let exists =
+        |folder: &&Path| roots.iter().any(|root| root == folder) || is_folder_of_test(folder);
+    let Some(innermost) = path.ancestors().find(exists) else { return };
+
+    let (start, names) = split(innermost);
+    let mut folder = start.to_owned();
+    for name in names.into_iter().filter(|name| *name != b".").take_while(|name| *name != b"..") {
+        folder = join(&folder, &escape(name));
+        let marker = join(REMOVED, &whiteout(folder.as_bytes()));
+        if disk.metadata(DiskTarget::Path(&marker)).is_err() && install_directory(disk, &folder) {
+            install_directory(disk, REMOVED);
+            disk.install(&marker, &[], Some(&[])).expect("the name is reserved");
         }
     }
 }
 
-/// The state with which a process resolves its paths.
+/// What a process remembers of its look-ups.
+#[derive(Default)]
 pub(crate) struct Paths {
-    owners: Arc<Mutex<Owners>>,
-    /// The directory that it has meant when it has last named the root of its disk.
-    meant: Start,
-    /// The temporary folders that it has been given.
-    temporary_folders: Vec<String>,
     /// The latest paths that it has not found.
     missing: Vec<PathBuf>,
+    /// The directories that it has closed. That is no job: the next `open` tells the disk.
+    pub(super) closed: Vec<FileId>,
 }
 
 impl Paths {
-    pub fn of(node: NodeId) -> Self {
-        let owners = OWNERS.with_borrow_mut(|all| Arc::clone(all.entry(node).or_default()));
-        Self { owners, meant: Start::default(), temporary_folders: Vec::new(), missing: Vec::new() }
-    }
-
-    /// The path on the disk, without `.` and `..`.
-    fn on_disk(&mut self, start: Start, path: &Path) -> io::Result<String> {
-        let names = names_of(path)?;
-        let Some((&first, rest)) = names.split_first() else {
-            self.meant = start;
-            return Ok(String::new());
-        };
-
-        let mut owners = locked(&self.owners);
-        if !owners.contains_key(first) {
-            owners.insert(first.to_owned(), start);
-        }
-        let mut on_disk = first.to_owned();
-        if owners[first] != start {
-            on_disk += start.suffix();
-        }
-        on_disk.extend(rest.iter().flat_map(|name| ["/", name]));
-        Ok(on_disk)
-    }
-
-    /// The directory to which an entry of the root of the disk belongs, and its name there.
-    fn owner_of<'a>(&self, entry: &'a str) -> (Start, &'a str) {
-        let suffixed = [Start::WorkingDirectory, Start::Root]
-            .into_iter()
-            .find_map(|start| Some((start, entry.strip_suffix(start.suffix())?)));
-        suffixed.unwrap_or((locked(&self.owners).get(entry).copied().unwrap_or(self.meant), entry))
-    }
-
-    /// The name that a listing shows for an entry of the root of the disk, if it shows that entry.
-    pub fn listed_name<'a>(&self, entry: &'a str) -> Option<&'a str> {
-        let (owner, name) = self.owner_of(entry);
-        (owner == self.meant).then_some(name)
-    }
-
-    /// The absolute path that the process has for a path of the disk.
-    pub fn absolute(&self, on_disk: &str) -> io::Result<PathBuf> {
-        let (first, rest) = on_disk.split_once('/').unwrap_or((on_disk, ""));
-        let (owner, first) = self.owner_of(first);
-        let start = if owner == Start::Root { "/".into() } else { env::current_dir()? };
-        Ok(start.join(first).join(rest).components().collect())
-    }
-
     /// Notes the result of a call that needs a path to exist.
     pub fn note<T>(&mut self, path: &Path, result: &io::Result<T>) {
         let is_missing = result.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound);
@@ -129,83 +221,4 @@ impl Paths {
             path.to_string_lossy()
         ))
     }
-}
-
-impl Process {
-    /// The path on the disk. A temporary folder in which it lies is created first.
-    pub fn locate(&self, path: impl AsRef<Path>) -> io::Result<String> {
-        let path = path.as_ref();
-        if path.as_os_str().is_empty() {
-            return Err(os_error(ErrorKind::NotFound));
-        }
-        if path.is_absolute() {
-            self.create_temporary_folders(path)?;
-        }
-        self.without_folders(path)
-    }
-
-    /// The path on the disk, for one that starts at an open directory of the disk.
-    pub fn locate_in(&self, directory: &str, path: &Path) -> io::Result<String> {
-        let mut paths = self.paths();
-        let (first, rest) = directory.split_once('/').unwrap_or((directory, ""));
-        let (start, first) = paths.owner_of(first);
-        paths.on_disk(start, &Path::new(first).join(rest).join(path))
-    }
-
-    fn without_folders(&self, path: &Path) -> io::Result<String> {
-        let within = |directory: PathBuf| path.strip_prefix(directory).ok();
-        let relative =
-            if path.has_root() { env::current_dir().ok().and_then(within) } else { Some(path) };
-        match relative {
-            Some(relative) => self.paths().on_disk(Start::WorkingDirectory, relative),
-            None => self.paths().on_disk(Start::Root, path),
-        }
-    }
-
-    /// A program may expect its temporary folder on an empty disk, and those that the test has
-    /// created there. Creates the ones in which this absolute path lies.
-    fn create_temporary_folders(&self, path: &Path) -> io::Result<()> {
-        let roots = ["/tmp".into(), env::temp_dir()];
-        if !roots.iter().any(|root| path.starts_with(root)) {
-            return Ok(());
-        }
-        let exists =
-            |folder: &&Path| roots.iter().any(|root| root == folder) || is_folder_of_test(folder);
-        let Some(innermost) = path.ancestors().find(exists) else { return Ok(()) };
-
-        // The project itself may be in the temporary folder.
-        if env::current_dir().is_ok_and(|at| path.starts_with(&at) && !innermost.starts_with(&at)) {
-            return Ok(());
-        }
-
-        let folder = self.without_folders(innermost)?;
-        let ends = folder.match_indices('/').map(|(end, _)| end).chain([folder.len()]);
-        for ancestor in ends.map(|end| &folder[..end]) {
-            // The process may remove a folder, and then it stays away.
-            if !self.paths().temporary_folders.iter().any(|given| given == ancestor) {
-                self.at_once(|disk| match disk.metadata(DiskTarget::Path(ancestor)) {
-                    Err(DiskError::NotFound) => calls::mkdir(self, disk, ancestor, 0o777),
-                    _ => Ok(()),
-                })?;
-                self.paths().temporary_folders.push(ancestor.to_owned());
-            }
-        }
-        Ok(())
-    }
-}
-
-/// The names in a path, without `.` and `..`.
-fn names_of(path: &Path) -> io::Result<Vec<&str>> {
-    let mut names = Vec::new();
-    for component in path.components() {
-        match component {
-            Component::Normal(name) => {
-                let name = name.to_str().filter(|name| name.len() <= NAME_BYTES_MAX);
-                names.push(name.ok_or_else(|| os_error(ErrorKind::InvalidFilename))?);
-            }
-            Component::ParentDir => _ = names.pop(),
-            Component::Prefix(_) | Component::RootDir | Component::CurDir => {}
-        }
-    }
-    Ok(names)
 }

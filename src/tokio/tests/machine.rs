@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use temp_dir::TempDir;
 use tokio::time::sleep;
 
-use crate::common::{MILLISECOND, SECOND, expect_failure, restarted, scripted};
+use crate::common::{MILLISECOND, SECOND, expect_failure, restarted, run, scripted};
 
 #[test]
 fn a_node_has_its_own_name() {
@@ -81,6 +81,70 @@ fn the_temporary_folder_of_the_test_is_empty_on_each_disk() {
     });
     cluster.set("nemesis=[]").expect_ok(1..=2);
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
+}
+
+#[test]
+fn a_temporary_folder_survives_a_power_failure_and_so_does_its_removal() {
+    let cluster = restarted(async || {
+        if fs::exists("removed")? {
+            assert!(!fs::exists("/tmp")?);
+            elara_tokio::claims::cover("third start");
+        } else if fs::exists("started")? {
+            fs::remove_dir("/tmp")?;
+            fs::write("removed", "")?;
+            fs::File::open("/")?.sync_all()?;
+        } else {
+            fs::write("started", "")?;
+            fs::File::open(".")?.sync_all()?;
+            assert!(fs::exists("/tmp")?);
+        }
+        Ok(())
+    });
+    let again = r#"faults=[{"at": "1s", "power-failure": "n1", "restart": "0.1s"}]"#;
+    let run = run(&cluster.set("disk.survival=0").set(again), 1);
+    assert!(!run.fails() && run.coverage.contains_key("third start"), "{run}");
+}
+
+#[test]
+fn a_canonical_path_stays_below_the_working_directory() {
+    let cluster = scripted(async |_| {
+        let working = env::current_dir()?;
+        fs::create_dir("100%")?;
+        for path in ["100%".into(), working.join("100%"), working.join("./100%/../100%/")] {
+            assert_eq!(fs::canonicalize(path)?, working.join("100%"));
+        }
+
+        // As in a traced node, so that no run depends on the place of the project.
+        assert_eq!(fs::canonicalize("..")?, Path::new("/"));
+        assert_eq!(fs::read_dir(".")?.count(), 1);
+        Ok(())
+    });
+    cluster.expect_ok(1..=1);
+}
+
+/// The table in docs/reference/ext4.md.
+#[test]
+fn files_differ_from_those_of_linux_as_the_reference_says() {
+    use rustix::fs::{Dir, Mode, OFlags, SeekFrom, chmod, open, seek};
+    use rustix::io::Errno;
+
+    let cluster = scripted(async |_| {
+        fs::write("sealed", "")?;
+        chmod("sealed", Mode::empty())?;
+        fs::write("sealed", "written")?;
+
+        let unnamed = open(".", OFlags::TMPFILE | OFlags::RDWR, Mode::RWXU);
+        assert_eq!(unnamed.err(), Some(Errno::OPNOTSUPP));
+        assert_eq!(seek(fs::File::open("sealed")?, SeekFrom::Data(0)), Err(Errno::INVAL));
+        assert_eq!(Dir::read_from(fs::File::open(".")?)?.count(), 1);
+
+        let accessed = fs::metadata("sealed")?.accessed()?;
+        sleep(SECOND).await;
+        fs::read("sealed")?;
+        assert_eq!(fs::metadata("sealed")?.accessed()?, accessed);
+        Ok(())
+    });
+    cluster.expect_ok(1..=1);
 }
 
 #[test]

@@ -36,7 +36,7 @@ pub const ATTRIBUTE_BYTES_MAX: usize = 8192;
 pub enum DiskTarget<'a> {
     /// The file or the directory with this path.
     Path(&'a str),
-    /// An open file, which need not have a name.
+    /// An open file or a [held](Disk::hold) inode, which need not have a name.
     Open(FileId),
 }
 
@@ -126,6 +126,10 @@ pub trait InodeDriver {
     ) -> DiskResult;
     /// See [`Disk::install`].
     fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult;
+    /// See [`Disk::hold`].
+    fn hold(&mut self, path: &str) -> DiskResult<FileId>;
+    /// See [`Disk::links`].
+    fn links(&self, target: DiskTarget<'_>) -> DiskResult<u32>;
     /// See [`Disk::metadata`].
     fn metadata(&self, target: DiskTarget<'_>) -> DiskResult<DiskMetadata>;
     /// See [`Disk::names`].
@@ -231,6 +235,34 @@ impl Disk<'_> {
     #[doc(hidden)]
     pub fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult {
         self.inodes().install(path, attributes, content)
+    }
+
+    /// A handle of a file or a directory, which follows it through renames and outlasts its name.
+    /// That of a directory serves only as a [`DiskTarget`], and for [`path_of`](Self::path_of) and
+    /// [`close`](Self::close). It is [free](self).
+    ///
+    /// # Errors
+    /// `NotFound`; `WrongKind` if the path leads through a file.
+    #[doc(hidden)]
+    pub fn hold(&mut self, path: &str) -> DiskResult<FileId> {
+        self.inodes().hold(path)
+    }
+
+    /// A path of an open inode; `None` if it has no name, and for the root. It is [free](self).
+    #[must_use]
+    #[doc(hidden)]
+    pub fn path_of(&self, inode: FileId) -> Option<String> {
+        Some(self.driver.describe(inode).0).filter(|path| !path.is_empty())
+    }
+
+    /// The link count of an inode, as on ext4: its names, and for a directory that has one, its `.`
+    /// and the `..` of each subdirectory. It is [free](self), but walks the whole tree.
+    ///
+    /// # Errors
+    /// `NotFound`; `WrongKind` if the path leads through a file.
+    #[doc(hidden)]
+    pub fn links(&mut self, target: DiskTarget<'_>) -> DiskResult<u32> {
+        self.inodes().links(target)
     }
 
     /// Looks at an inode. It is [free](self).

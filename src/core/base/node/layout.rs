@@ -1,4 +1,4 @@
-//! The file tree of a program, as its kernel stores it on the simulated disk.
+//! The file tree of a program or an async service, as its host stores it on the simulated disk.
 //!
 //! ```text
 //!   data/wal, in the working directory   data/wal                 traces show the program's names
@@ -12,8 +12,8 @@
 //!
 //! A program's own `%`, and bytes that are not text, are escaped as in a URL. So it can never use
 //! one of the reserved names. Symbolic links, FIFOs and sockets are empty files, whose
-//! [`Attributes`] have their type. A node that is written in Rust gives its files no attributes,
-//! and its names are not escaped.
+//! [`Attributes`] have their type. A `Node` that uses its `Disk` directly gives its files no
+//! attributes, and its names are not escaped.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -40,6 +40,8 @@ pub struct Attributes {
     pub modified: Duration,
     /// The time of the last change of the content or the attributes.
     pub changed: Duration,
+    /// The time of its creation.
+    pub created: Duration,
     /// The target of a symbolic link.
     pub target: Vec<u8>,
     /// The path of the real file of which it is a copy, or of the real directory that shows through
@@ -58,6 +60,7 @@ impl Attributes {
             accessed: now,
             modified: now,
             changed: now,
+            created: now,
             target: Vec::new(),
             origin: Vec::new(),
             extended: BTreeMap::new(),
@@ -70,12 +73,12 @@ impl Attributes {
         self.mode & S_IFMT
     }
 
-    /// Encodes the attributes for the disk: the mode, the three times, and then the strings, each
+    /// Encodes the attributes for the disk: the mode, the four times, and then the strings, each
     /// after its length.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = self.mode.to_le_bytes().to_vec();
-        for time in [self.accessed, self.modified, self.changed] {
+        for time in [self.accessed, self.modified, self.changed, self.created] {
             bytes.extend_from_slice(&time.as_secs().to_le_bytes());
             bytes.extend_from_slice(&time.subsec_nanos().to_le_bytes());
         }
@@ -100,6 +103,7 @@ impl Attributes {
         let accessed = time()?;
         let modified = time()?;
         let changed = time()?;
+        let created = time()?;
 
         let mut strings = std::iter::from_fn(|| {
             let length = u32::from_le_bytes(take(&mut bytes)?);
@@ -109,7 +113,7 @@ impl Attributes {
         let origin = strings.next()?;
         let extended = std::iter::from_fn(|| strings.next().zip(strings.next())).collect();
 
-        Some(Self { mode, accessed, modified, changed, target, origin, extended })
+        Some(Self { mode, accessed, modified, changed, created, target, origin, extended })
     }
 }
 
@@ -173,6 +177,7 @@ mod tests {
     fn attributes_round_trip_through_their_encoding() {
         let attributes = Attributes {
             modified: Duration::new(1 << 40, 999_999_999),
+            created: Duration::from_secs(3),
             target: b"../\xff".to_vec(),
             origin: b"/a".to_vec(),
             extended: [(b"user.a".to_vec(), vec![]), (b"user.b".to_vec(), vec![0, 1])].into(),

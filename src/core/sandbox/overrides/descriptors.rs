@@ -2,10 +2,10 @@
 
 use std::io;
 use std::mem::MaybeUninit;
-use std::slice;
 use std::time::Duration;
+use std::{ptr, slice};
 
-use libc::{c_int, c_long, c_uint, c_void, epoll_event, iovec, pollfd};
+use libc::{c_char, c_int, c_long, c_uint, c_void, epoll_event, iovec, pollfd};
 
 use super::machine::ASSERTIONS;
 use super::seccomp::{execute, with_errno};
@@ -181,6 +181,10 @@ overrides! {
         })
     }
 
+    fn fdopen(fd: c_int, mode: *const c_char) -> *mut c_void {
+        serve::<(), c_int>(fd, |_| Err(unserved("fdopen"))).map(|_| ptr::null_mut())
+    }
+
     fn mmap(
         address: *mut c_void, bytes: usize, protection: c_int, flags: c_int, fd: c_int, offset: i64
     ) -> *mut c_void {
@@ -208,7 +212,7 @@ macro_rules! unserved_on_descriptors {
 }
 
 unserved_on_descriptors! {
-    dup2 dup3 fallocate fallocate64 fchdir fchown fdopen fgetxattr fsetxattr fstatfs fstatfs64
+    dup2 dup3 fallocate fallocate64 fchdir fchown fgetxattr fsetxattr fstatfs fstatfs64
     fstatvfs fstatvfs64 lockf lockf64 posix_fallocate posix_fallocate64 preadv preadv2 preadv64
     pwritev pwritev2 pwritev64 sendmmsg sync_file_range syncfs
 }
@@ -347,6 +351,7 @@ fn control(fd: Fd, command: c_int, value: c_long) -> Option<c_int> {
             libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => posix.dup(fd),
             libc::F_GETFL => posix.status_flags(fd),
             libc::F_SETFL => {
+                posix.set_appending(fd, value as c_int & libc::O_APPEND != 0)?;
                 posix.set_nonblocking(fd, value as c_int & libc::O_NONBLOCK != 0).map(|()| 0)
             }
             _ => Err(unserved("fcntl")),

@@ -15,7 +15,7 @@ use super::descriptors::{
 };
 use super::machine::{ASSERTIONS, ASSERTIONS_PATH, open_name_file};
 use super::{fail_with_errno, is_in_turn, posix, refuses};
-use crate::posix::{Entry, Fd, Location, Posix, Status};
+use crate::posix::{Entry, Fd, IfExists, Location, NewTime, Posix, Status};
 use crate::real_files::{FileUse, NULL_DEVICE, is_real, may_read, note_folder};
 use crate::{Escape, in_turn, on_run};
 
@@ -103,11 +103,11 @@ overrides! {
     }
 
     fn access(path: *const c_char, mode: c_int) -> c_int {
-        unsafe { on_path(AT_FDCWD, path, libc::O_PATH, |posix, at| posix.stat(at).map(drop)) }
+        unsafe { on_path(AT_FDCWD, path, libc::O_PATH, |posix, at| check_access(posix, at, mode)) }
     }
 
     fn faccessat(directory: c_int, path: *const c_char, mode: c_int, flags: c_int) -> c_int {
-        unsafe { on_path(directory, path, libc::O_PATH, |posix, at| posix.stat(at).map(drop)) }
+        unsafe { on_path(directory, path, libc::O_PATH, |posix, at| check_access(posix, at, mode)) }
     }
 
     fn readlink(path: *const c_char, target: *mut c_char, count: usize) -> isize {
@@ -144,17 +144,8 @@ overrides! {
 
     fn futimens(fd: c_int, times: *const [timespec; 2]) -> c_int {
         // SAFETY: it is null, or points to the times of the last access and the last change.
-        serve(fd, |posix| match unsafe { times.as_ref() }.map(|[_, modified]| modified) {
-            Some(timespec { tv_nsec: libc::UTIME_OMIT, .. }) => Ok(()),
-            Some(timespec { tv_nsec: libc::UTIME_NOW, .. }) | None => {
-                posix.set_modified(open_file(fd), None)
-            }
-            Some(time) => {
-                let time = Duration::new(time.tv_sec.max(0) as u64, time.tv_nsec as u32);
-                posix.set_modified(open_file(fd), Some(time))
-            }
-        })
-        .or_else(deny_change)
+        serve(fd, |posix| set_times(posix, open_file(fd), unsafe { times.as_ref() }))
+            .or_else(deny_change)
     }
 
     fn mkdir(path: *const c_char, mode: c_uint) -> c_int {
@@ -202,13 +193,13 @@ overrides! {
     }
 
     fn rename(from: *const c_char, to: *const c_char) -> c_int {
-        unsafe { on_rename((AT_FDCWD, from), (AT_FDCWD, to), Posix::rename) }
+        unsafe { on_rename((AT_FDCWD, from), (AT_FDCWD, to), 0) }
     }
 
     fn renameat(
         from_directory: c_int, from: *const c_char, to_directory: c_int, to: *const c_char
     ) -> c_int {
-        unsafe { on_rename((from_directory, from), (to_directory, to), Posix::rename) }
+        unsafe { on_rename((from_directory, from), (to_directory, to), 0) }
     }
 
     fn link(from: *const c_char, to: *const c_char) -> c_int {
@@ -222,17 +213,11 @@ overrides! {
         unsafe { on_two_paths((from_directory, from), (to_directory, to), Posix::link) }
     }
 
-    // A file system need not support its flags, so libraries then link and unlink the file.
     fn renameat2(
         from_directory: c_int, from: *const c_char, to_directory: c_int, to: *const c_char,
         flags: c_uint
     ) -> c_int {
-        unsafe {
-            on_rename((from_directory, from), (to_directory, to), |posix, from, to| match flags {
-                0 => posix.rename(from, to),
-                _ => Err(ErrorKind::InvalidInput.into()),
-            })
-        }
+        unsafe { on_rename((from_directory, from), (to_directory, to), flags) }
     }
 
     fn symlink(target: *const c_char, path: *const c_char) -> c_int {
@@ -244,9 +229,9 @@ overrides! {
     }
 
     fn utimensat(
-        directory: c_int, path: *const c_char, times: *const c_void, flags: c_int
+        directory: c_int, path: *const c_char, times: *const [timespec; 2], flags: c_int
     ) -> c_int {
-        unsafe { change(directory, path, |_, _| Err(unserved("utimensat"))) }
+        unsafe { change(directory, path, |posix, at| set_times(posix, at, times.as_ref())) }
     }
 
     fn mkdtemp(path: *const c_char) -> *mut c_char {
@@ -397,8 +382,8 @@ impl Directory {
         self.current.d_type = if entry.is_directory { libc::DT_DIR } else { libc::DT_REG };
         self.current.d_name.fill(0);
         let letters = self.current.d_name.split_last_mut().expect("a name has room").1;
-        for (letter, byte) in letters.iter_mut().zip(entry.name.bytes()) {
-            *letter = byte as c_char;
+        for (letter, byte) in letters.iter_mut().zip(entry.name.as_bytes()) {
+            *letter = *byte as c_char;
         }
         &raw mut self.current
     }
@@ -425,31 +410,66 @@ fn seek(fd: Fd, offset: i64, whence: c_int) -> Option<i64> {
     })
 }
 
-/// The simulated disk keeps one time for each file, and does not count its names.
+/// As for root, only execution needs a permission.
+fn check_access(posix: &dyn Posix, at: Location<'_>, wanted: c_int) -> io::Result<()> {
+    let mode = posix.stat(at)?.mode;
+    if wanted & libc::X_OK != 0 && mode & libc::S_IFMT != libc::S_IFDIR && mode & 0o111 == 0 {
+        return Err(io::Error::from_raw_os_error(libc::EACCES));
+    }
+    Ok(())
+}
+
+/// Takes the times of the last access and of the last change. `None` is the present.
+fn set_times(posix: &dyn Posix, at: Location<'_>, times: Option<&[timespec; 2]>) -> io::Result<()> {
+    let decode = |time: &timespec| match time.tv_nsec {
+        libc::UTIME_OMIT => Ok(NewTime::Unchanged),
+        libc::UTIME_NOW => Ok(NewTime::Now),
+        // A time before 1970 wraps around, and back again in `stat`.
+        0..1_000_000_000 => Ok(NewTime::At(Duration::new(time.tv_sec as u64, time.tv_nsec as u32))),
+        _ => Err(ErrorKind::InvalidInput),
+    };
+    let times = match times {
+        Some([accessed, modified]) => [decode(accessed)?, decode(modified)?],
+        None => [NewTime::Now; 2],
+    };
+    if times == [NewTime::Unchanged; 2] { Ok(()) } else { posix.set_times(at, times) }
+}
+
+/// The space that a file takes, in units of 512 bytes.
+const fn blocks_of(status: &Status) -> u64 {
+    status.data_bytes.next_multiple_of(BLOCK_BYTES as u64) / 512
+}
+
 fn statx_of(status: &Status) -> libc::statx {
     // SAFETY: zeros are valid for all fields.
     let mut found: libc::statx = unsafe { mem::zeroed() };
-    found.stx_mask = libc::STATX_BASIC_STATS;
-    (found.stx_ino, found.stx_mode, found.stx_nlink) = (status.inode, status.mode as u16, 1);
+    found.stx_mask = libc::STATX_BASIC_STATS | libc::STATX_BTIME;
+    (found.stx_ino, found.stx_mode) = (status.inode, status.mode as u16);
     (found.stx_size, found.stx_blksize) = (status.len, BLOCK_BYTES);
-    found.stx_blocks = status.len.div_ceil(512);
-    for time in [&mut found.stx_atime, &mut found.stx_mtime, &mut found.stx_ctime] {
-        time.tv_sec = status.modified.as_secs() as i64;
-        time.tv_nsec = status.modified.subsec_nanos();
+    (found.stx_nlink, found.stx_blocks) = (status.links, blocks_of(status));
+    for (field, time) in [
+        (&mut found.stx_atime, status.accessed),
+        (&mut found.stx_mtime, status.modified),
+        (&mut found.stx_ctime, status.changed),
+        (&mut found.stx_btime, status.created),
+    ] {
+        (field.tv_sec, field.tv_nsec) = (time.as_secs() as i64, time.subsec_nanos());
     }
     found
 }
 
+#[allow(clippy::useless_conversion, reason = "the type of `st_nlink` depends on the processor")]
 fn stat_of(status: &Status) -> libc::stat64 {
     // SAFETY: zeros are valid for all fields.
     let mut found: libc::stat64 = unsafe { mem::zeroed() };
-    (found.st_ino, found.st_mode, found.st_nlink) = (status.inode, status.mode, 1);
-    (found.st_size, found.st_blocks) = (status.len as i64, status.len.div_ceil(512) as i64);
+    (found.st_ino, found.st_mode) = (status.inode, status.mode);
+    (found.st_size, found.st_blocks) = (status.len as i64, blocks_of(status) as i64);
+    found.st_nlink = libc::nlink_t::from(status.links);
     found.st_blksize = (BLOCK_BYTES as u16).into();
-    let time = (status.modified.as_secs() as i64, status.modified.subsec_nanos().into());
-    (found.st_atime, found.st_atime_nsec) = time;
-    (found.st_mtime, found.st_mtime_nsec) = time;
-    (found.st_ctime, found.st_ctime_nsec) = time;
+    let encode = |time: Duration| (time.as_secs() as i64, time.subsec_nanos().into());
+    (found.st_atime, found.st_atime_nsec) = encode(status.accessed);
+    (found.st_mtime, found.st_mtime_nsec) = encode(status.modified);
+    (found.st_ctime, found.st_ctime_nsec) = encode(status.changed);
     found
 }
 
@@ -549,15 +569,21 @@ unsafe fn on_two_paths(
     }
 }
 
-/// Like [`on_two_paths`], for a call that also takes the first name away.
+/// Like [`on_two_paths`], for renameat2(2), which also takes the first name away.
 ///
 /// # Safety
 /// Each path must be null, or end with a zero.
 unsafe fn on_rename(
     from: (Fd, *const c_char),
     to: (Fd, *const c_char),
-    call: impl FnOnce(&'static dyn Posix, Location<'_>, Location<'_>) -> io::Result<()>,
+    flags: c_uint,
 ) -> Option<c_int> {
+    let call = |posix: &dyn Posix, from: Location<'_>, to: Location<'_>| match flags {
+        0 => posix.rename(from, to, IfExists::Replace),
+        libc::RENAME_NOREPLACE => posix.rename(from, to, IfExists::Fail),
+        libc::RENAME_EXCHANGE => posix.rename(from, to, IfExists::Exchange),
+        _ => Err(ErrorKind::InvalidInput.into()),
+    };
     // SAFETY: the caller says so.
     unsafe { deny_removal(from.1).or_else(|| on_two_paths(from, to, call)) }
 }

@@ -163,6 +163,13 @@ fn no_call_of_c_starts_a_process_or_sleeps() {
     }
 }
 
+#[test]
+fn a_simulated_file_gets_no_stream_of_c() {
+    let fd = crate::posix::DESCRIPTORS.start;
+    // SAFETY: the mode ends with a zero.
+    assert!(in_service(|| unsafe { libc::fdopen(fd, c"w".as_ptr()) }.is_null()).0);
+}
+
 #[cfg(target_arch = "x86_64")]
 #[test]
 fn the_counter_of_the_processor_is_the_clock_of_the_node() {

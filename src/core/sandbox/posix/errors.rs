@@ -23,6 +23,7 @@ pub(crate) fn number_of(error: &io::Error) -> i32 {
         ErrorKind::NotFound => libc::ENOENT,
         ErrorKind::NotSeekable => libc::ESPIPE,
         ErrorKind::PermissionDenied => libc::EPERM,
+        ErrorKind::ResourceBusy => libc::EBUSY,
         ErrorKind::StorageFull => libc::ENOSPC,
         ErrorKind::TimedOut => libc::ETIMEDOUT,
         ErrorKind::Unsupported => libc::EOPNOTSUPP,

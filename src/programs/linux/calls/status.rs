@@ -73,7 +73,7 @@ fn encode_stat(status: &Status) -> Structure {
     stat
 }
 
-/// Returns all fields of `stat`, regardless of which ones `mask` asks for.
+/// Returns all fields of `stat` and the time of creation, regardless of which ones `mask` asks for.
 pub(crate) fn statx(
     call: &mut Call<'_>,
     directory: Fd,
@@ -93,6 +93,7 @@ pub(crate) fn statx(
 fn encode_statx(status: &Status) -> Structure {
     const SIZE: usize = 256;
     const STATX_BASIC_STATS: u32 = 0x7ff;
+    const STATX_BTIME: u32 = 0x800;
 
     let mut statx = Structure::zeroed(SIZE);
     statx
@@ -112,6 +113,9 @@ fn encode_statx(status: &Status) -> Structure {
         .set(132, libc::minor(status.special_device)) // stx_rdev_minor
         .set(136, libc::major(status.device)) // stx_dev_major
         .set(140, libc::minor(status.device)); // stx_dev_minor
+    if let Some(created) = status.created {
+        statx.set(0, STATX_BASIC_STATS | STATX_BTIME).set_timespec(80, created); // stx_btime
+    }
     statx
 }
 

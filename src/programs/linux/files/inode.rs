@@ -250,7 +250,8 @@ impl Inode {
         };
 
         let blocks = self.data_bytes(call).next_multiple_of(BLOCK_SIZE) / STAT_BLOCK_SIZE;
-        let Attributes { mode, accessed, modified, changed, .. } = *self.attributes.borrow();
+        let Attributes { mode, accessed, modified, changed, created, .. } =
+            *self.attributes.borrow();
         // Root owns the generated files, except those in `/proc/PID`, where `ps` finds the user.
         let is_about_process =
             || self.path().is_some_and(|path| super::proc::is_about_process(&path));
@@ -270,6 +271,7 @@ impl Inode {
             accessed,
             modified,
             changed,
+            created: (self.volume != Volume::System).then_some(created),
         })
     }
 }

@@ -12,7 +12,6 @@ use tokio::time::{sleep, timeout};
 use super::fs::{self, File};
 use super::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
 use crate::common::{MILLISECOND, SECOND};
-use crate::conformance::Call;
 
 fn kind<T>(result: Result<T>) -> Option<ErrorKind> {
     result.err().map(|error| error.kind())
@@ -297,70 +296,4 @@ pub async fn a_vectored_write_takes_all_parts_that_fit(folder: &Path) -> Result<
     file.flush().await?;
     assert_eq!(fs::read(folder.join("log")).await?, b"headbodyheadbo");
     Ok(())
-}
-
-/// The result of each call, as a text.
-pub(in crate::conformance) async fn results(folder: &Path, calls: &[Call]) -> Vec<String> {
-    let mut file = File::create_new(folder.join("first")).await.unwrap();
-    let mut results = Vec::new();
-    for (byte, &call) in (1..).zip(calls) {
-        results.push(match execute(call, byte, folder, &mut file).await {
-            Ok(result) => result,
-            // A link can have two things wrong with it.
-            Err(_) if matches!(call, Call::Link(..)) => "fails".into(),
-            Err(error) => error.kind().to_string(),
-        });
-    }
-    results
-}
-
-async fn execute(call: Call, byte: u8, folder: &Path, file: &mut File) -> Result<String> {
-    let at = |name| folder.join(name);
-    let runs = |bytes: &[u8]| {
-        let runs = bytes.chunk_by(u8::eq).map(|run| (run[0], run.len()));
-        format!("{:?}", runs.collect::<Vec<_>>())
-    };
-    match call {
-        Call::Open(name, [read, write, append, truncate, create, create_new]) => {
-            let mut options = File::options();
-            options.read(read).write(write).append(append).truncate(truncate);
-            let opened = options.create(create).create_new(create_new).open(at(name)).await?;
-            // The positions in a directory depend on the file system.
-            if opened.metadata().await?.is_file() {
-                *file = opened;
-            }
-        }
-        Call::Read(size) => {
-            let mut bytes = vec![0; size];
-            return file.read(&mut bytes).await.map(|count| runs(&bytes[..count]));
-        }
-        Call::Write(size) => {
-            file.write_all(&vec![byte; size]).await?;
-            file.flush().await?;
-        }
-        Call::Seek(to) => return Ok(file.seek(to).await?.to_string()),
-        Call::SetLen(size) => file.set_len(size).await?,
-        Call::Sync => file.sync_all().await?,
-        Call::ReadWhole(name) => return Ok(runs(&fs::read(at(name)).await?)),
-        Call::WriteWhole(name) => fs::write(at(name), [byte; 9]).await?,
-        Call::Copy(from, to) => return Ok(fs::copy(at(from), at(to)).await?.to_string()),
-        Call::Rename(from, to) => fs::rename(at(from), at(to)).await?,
-        Call::Link(from, to) => fs::hard_link(at(from), at(to)).await?,
-        Call::Remove(name) => fs::remove_file(at(name)).await?,
-        Call::CreateDir(name) => fs::create_dir(at(name)).await?,
-        Call::CreateDirAll(name) => fs::create_dir_all(at(name)).await?,
-        Call::RemoveDir(name) => fs::remove_dir(at(name)).await?,
-        Call::RemoveDirAll(name) => fs::remove_dir_all(at(name)).await?,
-        Call::List(name) => {
-            let (mut entries, mut found) = (fs::read_dir(at(name)).await?, Vec::new());
-            while let Some(entry) = entries.next_entry().await? {
-                assert_eq!(entry.path(), at(name).join(entry.file_name()));
-                found.push((entry.file_name(), entry.file_type().await?.is_dir()));
-            }
-            found.sort();
-            return Ok(format!("{found:?}"));
-        }
-        Call::Exists(name) => return Ok(fs::try_exists(at(name)).await?.to_string()),
-    }
-    Ok(file.metadata().await?.len().to_string())
 }

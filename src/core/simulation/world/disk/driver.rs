@@ -70,7 +70,8 @@ impl DiskDriver for SimulatedDisk {
 
     fn describe(&self, file: FileId) -> (String, u64) {
         let Some(&inode) = self.open.get(&file) else { return (String::new(), 0) };
-        (self.tree.path(inode), self.file_len(inode))
+        let len = if self.tree.is_directory(inode) { 0 } else { self.file_len(inode) };
+        (self.tree.path(inode), len)
     }
 
     /// The change that the latest disk call has made. It is empty for a call such as a read, which
@@ -217,7 +218,8 @@ impl DiskDriver for SimulatedDisk {
     }
 }
 
-/// Hard links, exchanges, attributes and holes: the operations that only a kernel calls.
+/// Hard links, exchanges, attributes and holes: the operations that only the hosts of programs and
+/// of async services call.
 impl InodeDriver for SimulatedDisk {
     fn link(&mut self, now: Instant, file: FileId, path: &str) -> TimedResult<()> {
         self.count_call(now);
@@ -291,6 +293,15 @@ impl InodeDriver for SimulatedDisk {
         let inode = self.tree.install(self.tree.locate_unused(path)?, content);
         self.tree.replace_attributes(inode, attributes.into());
         Ok(())
+    }
+
+    fn hold(&mut self, path: &str) -> DiskResult<FileId> {
+        let inode = self.find(DiskTarget::Path(path))?;
+        Ok(self.add_open(inode))
+    }
+
+    fn links(&self, target: DiskTarget<'_>) -> DiskResult<u32> {
+        Ok(self.tree.links(self.find(target)?) as u32)
     }
 
     fn metadata(&self, target: DiskTarget<'_>) -> DiskResult<DiskMetadata> {
