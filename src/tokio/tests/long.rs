@@ -11,9 +11,16 @@
 
 #[allow(dead_code, reason = "the fast tests use the rest")]
 mod common;
+#[cfg(target_os = "linux")]
+#[allow(dead_code, reason = "the fast tests use the rest")]
+mod differential;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod durability;
 // Elsewhere, `SystemTime` is the real time.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod every_fault;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod files;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod spinning;
 mod statements;

@@ -1,6 +1,21 @@
 //! Files, directories, and what survives a power failure.
 
 use super::*;
+use crate::differential::{Host, Types, expect_as_on_linux};
+use crate::files::Files;
+
+#[test]
+fn random_calls_on_files_have_the_results_of_linux() {
+    expect_as_on_linux::<Files>(Host::Traced, effort::sample_size(100, 5_000));
+}
+
+/// The fast tests have only the first few of these sequences.
+#[test]
+fn random_calls_on_files_have_the_results_of_linux_also_in_process() {
+    for types in [Types::Theirs, Types::Ours] {
+        expect_as_on_linux::<Files>(Host::InProcess(types), effort::sample_size(200, 10_000));
+    }
+}
 
 #[test]
 fn files_behave_as_on_linux() {
