@@ -265,6 +265,14 @@ pub async fn errors_of_files_have_their_numbers(folder: &Path) -> Result<()> {
     fs::write(folder.join("k".repeat(255)), "").await
 }
 
+pub async fn an_entry_keeps_its_type_after_its_removal(folder: &Path) -> Result<()> {
+    fs::write(folder.join("old"), "").await?;
+    let entry = fs::read_dir(folder).await?.next_entry().await?.unwrap();
+    fs::remove_file(entry.path()).await?;
+    assert!(entry.file_type().await?.is_file());
+    Ok(())
+}
+
 pub async fn a_file_has_a_mode_a_time_and_a_descriptor(folder: &Path) -> Result<()> {
     let path = folder.join("key");
     File::options().write(true).create_new(true).mode(0o600).open(&path).await?;
