@@ -469,8 +469,13 @@ impl Checker for DeliveryChecker {
         Ok(())
     }
 
-    /// Keeps the recovery phase going while a missing message or a duplicate may still come.
+    /// Keeps the recovery phase going while a missing message or a duplicate may still come, unless
+    /// a wrong delivery has decided the verdict.
     fn awaits(&self, _: Instant) -> Option<Awaited> {
+        if self.unexpected().is_some() || self.duplicated().is_some() {
+            return None;
+        }
+
         let has_missing =
             self.guarantee != DeliveryGuarantee::AtMostOnce && self.missing().next().is_some();
         if has_missing && self.lost().is_none() {

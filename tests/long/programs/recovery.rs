@@ -1,10 +1,15 @@
 //! The recovery phase of real servers: it waits as long as there is doubt, and no longer.
 
+use std::time::Duration;
+
+use elara_run::options::RunOptions;
+use elara_run::report::RunVerdict;
 use serde_json::{Value, json};
 use support::folder::TestFolder;
 
-use crate::programs::runnable;
+use crate::programs::deployment::{IDLE, parse};
 use crate::programs::servers::{commands, expect, folder};
+use crate::programs::{run_with, runnable};
 
 fn sweep(place: &TestFolder, options: &str) -> (Value, Option<i32>) {
     place.document(&format!("sweep s.json {options} --trust --no-remember --format json"))
@@ -71,4 +76,27 @@ fn a_sweep_stops_if_no_set_up_succeeds() {
     let (report, code) = sweep(&place, "--seeds 50");
 
     assert_eq!((&report["runs"], code), (&json!(5), Some(3)), "{report}");
+}
+
+#[test]
+fn a_duplicate_is_awaited_until_the_limit_but_no_longer_once_it_has_come() {
+    let recovery_with = |copies: u32| {
+        let script = format!(
+            "import json\njobs = []\nfor line in open(0):\n    \
+             job = json.loads(line).get(\"message\")\n    \
+             jobs += [] if job is None else [job] * {copies}\n    \
+             print(json.dumps(dict(messages=jobs) if job is None else dict()))"
+        );
+        let keys = json!({
+            "servers": { "db": { "run": IDLE } }, "duration": "1s", "recovery": "30s",
+            "clients": { "run": runnable(&format!("python3 -uc '{script}'")), "count": 1 },
+            "workload": { "kind": "job-queue", "consistency": "exactly-once" },
+        });
+        let run = run_with(&parse(&keys).unwrap(), &RunOptions::default());
+        let recovery = run.overview.phases.last().unwrap();
+        (run.verdict, recovery.to.since(recovery.from) >= Duration::from_secs(30))
+    };
+
+    assert_eq!(recovery_with(1), (RunVerdict::Ok, true));
+    assert_eq!(recovery_with(2), (RunVerdict::Violation, false));
 }
