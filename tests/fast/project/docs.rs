@@ -296,12 +296,18 @@ fn assert_up_to_date(path: &str, page: &str) {
     expect_file![Path::new(env!("CARGO_MANIFEST_DIR")).join(path)].assert_eq(page);
 }
 
-/// The servers that a scenario can `use` are those of the safe examples with one kind.
+/// The servers that a scenario can `use` are those of the safe examples with one kind, and the
+/// asynchronous standby, which is common in production.
 #[test]
 fn the_servers_to_use_are_those_of_the_examples() {
+    let folders = fs::read_dir("scenarios/servers").unwrap().map(Result::unwrap);
+    let safe = folders
+        .map(|folder| (folder.file_name().into_string().unwrap(), folder.path().join("safe.json")));
+    let asynchronous = "scenarios/servers/postgresql-standby/unsafe.json";
+
     let mut servers = std::collections::BTreeMap::new();
-    for folder in fs::read_dir("scenarios/servers").unwrap().map(Result::unwrap) {
-        let Ok(text) = fs::read_to_string(folder.path().join("safe.json")) else { continue };
+    for (name, path) in safe.chain([("postgresql-async-standby".into(), asynchronous.into())]) {
+        let Ok(text) = fs::read_to_string(path) else { continue };
         let scenario: serde_json::Value = serde_json::from_str(&text).unwrap();
         let kinds: Vec<_> = scenario["servers"].as_object().unwrap().values().collect();
         let [kind] = kinds[..] else { continue };
@@ -309,7 +315,6 @@ fn the_servers_to_use_are_those_of_the_examples() {
         let mut kind = kind.as_object().unwrap().clone();
         kind.shift_remove("$comment");
         let install = scenario["install"].as_str().unwrap().split(" #").next();
-        let name = folder.file_name().into_string().unwrap();
         servers.insert(name, serde_json::json!({ "install": install, "kind": kind }));
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Its keys are copied into the tree before that is read. So the user is asked to trust its
 //! commands, and a recorded failure does not change with elara. `shipped.json` is generated from
-//! the files `scenarios/servers/*/safe.json`, which a packaged crate cannot reach.
+//! the examples in `scenarios/servers/`, which a packaged crate cannot reach.
 
 use std::sync::LazyLock;
 

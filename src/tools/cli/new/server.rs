@@ -32,6 +32,8 @@ pub enum ExampleServer {
     Nats,
     /// One server of postgres.
     Postgresql,
+    /// Two servers of postgres: a primary, and a standby that takes over.
+    PostgresqlStandby,
     /// Three brokers of rabbitmq, with a quorum queue.
     Rabbitmq,
     /// One Redis.
@@ -64,7 +66,7 @@ impl ExampleServer {
             Self::Nats => {
                 ["PATH=$PATH:/usr/sbin command -v nats-server", "python3 -c 'import nats'"]
             }
-            Self::Postgresql => {
+            Self::Postgresql | Self::PostgresqlStandby => {
                 ["ls /usr/lib/postgresql/*/bin/postgres", "python3 -c 'import psycopg2'"]
             }
             Self::Rabbitmq => {
