@@ -126,3 +126,31 @@ fn a_service_without_handlers_cannot_state_cancellations() {
     let cluster = service(async |_| Ok(())).survives([Fault::Cancellation]);
     expect_failure(&cluster, &["only the `client` function of an async service"]);
 }
+
+#[test]
+fn the_count_zero_drops_a_running_handler_at_once_or_else_the_next_one() {
+    let handler = async |_, _| {
+        let progress = Progress(Cell::new(0));
+        for passed in 1..=2 {
+            sleep(100 * MILLISECOND).await;
+            progress.0.set(passed);
+        }
+        Value::Nil
+    };
+
+    for (at, point) in [("50ms", "dropped.first"), ("250ms", "dropped.second")] {
+        let cluster = service(async |_| Ok(()))
+            .nodes(1)
+            .client(&["bump"], handler)
+            .set("nemesis=[]")
+            .set("duration=1s")
+            .set("cpu.fifo-tasks=true")
+            .set(r#"workload.script=[{"client": 0, "at": "100ms", "do": "bump"}]"#)
+            .set(format!(r#"faults=[{{"at": "{at}", "cancel": "n1", "nth": 0}}]"#));
+
+        let run = run(&cluster, 1);
+        let dropped = run.coverage.iter().filter(|(name, _)| name.starts_with("dropped"));
+        let dropped: Vec<_> = dropped.map(|(name, count)| (&**name, *count)).collect();
+        assert_eq!(dropped, [(point, 1)], "{at}");
+    }
+}

@@ -7,7 +7,7 @@ use elara_run::expand;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
-use elara_simulation::world::fault::{ConcreteFault, Target};
+use elara_simulation::world::fault::{ConcreteFault, EventFilter, ScheduledFault, Target, Trigger};
 use serde_json::{Value, json};
 
 use crate::programs::deployment::{IDLE, parse};
@@ -347,4 +347,30 @@ for line in open(0):
 
     let run = run(&scenario, 1);
     assert!(run.violations.iter().any(|found| found.checker == "linearizability"), "{run}");
+}
+
+#[test]
+fn some_seeds_reset_connections_between_a_sync_and_its_answer() {
+    let program = runnable("python3 -S tests/programs/retried_commit.py");
+    let scenario = swarm(json!({
+        "servers": { "db": { "run": program, "ready": { "port": 7000 } } },
+        "clients": { "run": format!("{program} {{server}}"), "count": 1 },
+        "workload": { "kind": "counter", "think": "100ms", "eager": false }, "duration": "3s",
+        "nemesis": { "swarm": ["reset-connections"] },
+    }));
+
+    let waits_for_sync = |fault: &ScheduledFault| {
+        matches!(fault.trigger, Some(Trigger::Event { filter: EventFilter::File(..), .. }))
+    };
+    let aims = |seed: &u64| {
+        let expanded = expand(&scenario, &RunReport { seed: *seed, ..RunReport::default() });
+        expanded.faults.iter().any(waits_for_sync)
+    };
+    let aimed: Vec<u64> = (1..=40).filter(aims).collect();
+    assert!((10..=30).contains(&aimed.len()), "{aimed:?}");
+
+    for &seed in &aimed[..effort::sample_size(3, 10)] {
+        let run = run_and_replay(&scenario, seed);
+        assert!(run.violations.iter().any(|found| found.checker == "linearizability"), "{run}");
+    }
 }

@@ -21,7 +21,7 @@ pub enum Intervention {
     Execute(&'static str),
     /// Drops the handler of a client's next operation, at its n-th chance from 1. Each `await`
     /// that waits has two: when the handler suspends, and when it is about to resume. If the
-    /// handler ends before, the count goes on in the next one.
+    /// handler ends before, the count goes on in the next one. 0 drops the newest running handler.
     Cancel(u64),
     /// The next put to an object store to which this error can happen gets it.
     FailPut(PutError),

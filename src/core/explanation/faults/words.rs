@@ -151,6 +151,9 @@ fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -
         MachineFault::Kernel(Intervention::ResetConnections) => {
             format!("a reset is aimed at the connections of {names}")
         }
+        MachineFault::Kernel(Intervention::Cancel(0)) => {
+            format!("a cancellation is aimed at the newest handler of {names}")
+        }
         MachineFault::Kernel(Intervention::Cancel(_)) => {
             format!("a cancellation is aimed at the next handlers of {names}")
         }

@@ -52,6 +52,10 @@ fn aimed_at(
     nodes: usize,
 ) -> Option<(Instant, ConcreteFault)> {
     if let Fact::Intervened(InterventionResult::Cancelled { request, nth }) = hit.fact {
+        // A handler that is dropped at once is not at a chance of its own, so the trigger stays.
+        if nth == 0 {
+            return None;
+        }
         let arrival =
             *index.arrivals(request).iter().rfind(|arrival| arrival.number < hit.number)?;
         let is_alike =

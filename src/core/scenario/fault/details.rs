@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::codec::{
     Codec, DURATION, FLAG, INTERNED_TEXT, Named, ORDINAL, POSITIVE_DURATION, PROBABILITY,
-    SIGNED_DURATION, TEXT, number32, word,
+    SIGNED_DURATION, TEXT, number, number32, word,
 };
 use crate::entries::read_entries;
 use crate::error::{Decoded, Problem};
@@ -242,9 +242,10 @@ pub fn intervention_keys(
                 .required(target, TARGET);
             keys.key(
                 "nth",
-                "when: each wait of a handler counts at its start and at its end; default 1",
+                "when: each wait of a handler counts at its start and at its end; default 1; with \
+                 0, the newest running handler is dropped at once",
             )
-            .defaulted(nth, ORDINAL);
+            .defaulted(nth, number::<0, { u64::MAX }>());
         }
         Intervention::FailPut(error) => {
             keys.key(name, "the nodes, on each of which one put gets the error")

@@ -38,6 +38,7 @@
 
 mod allowed;
 mod choice;
+mod commits;
 mod sampler;
 mod kinds;
 mod lag;
@@ -409,7 +410,8 @@ impl Swarm {
 
     /// The faults that are scheduled before the run: the kinds that require it, and the *actions*,
     /// which are inputs that nodes define. Some seeds add one link or disk that is always slow, a
-    /// cut that begins just before the recovery phase, or faults of single calls and handlers.
+    /// cut that begins just before the recovery phase, or faults of single calls, handlers and
+    /// commits.
     #[must_use]
     pub fn fixed_faults(&self) -> Vec<ScheduledFault> {
         let scope = &self.scope;
@@ -475,6 +477,7 @@ impl Swarm {
         }
 
         faults.extend(self.scattered_faults());
+        faults.extend(self.faults_at_commits());
 
         for (id, fault) in (STREAM_IDS_PER_GENERATOR..).zip(&mut faults) {
             fault.stream_id = Some(id);
