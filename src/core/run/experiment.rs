@@ -164,6 +164,7 @@ impl Experiment {
             changes.extend(settings::lower_unstated_limits(scenario, seed));
         }
         changes.extend(settings::draw_choices(scenario, seed));
+        changes.extend(settings::draw_backoff(scenario, seed));
 
         // The new settings, such as fewer nodes, may allow other faults.
         let allowed = allowed_faults(scenario, entries)?;

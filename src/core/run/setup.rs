@@ -145,6 +145,7 @@ pub(super) fn system_config(
     config = config.with_node_names(cluster.names.clone());
     config = config.with_kinds(cluster.kind_sizes(), cluster.twinned.clone());
     config = config.with_fifo_tasks(scenario.cpu.fifo_tasks);
+    config = config.with_linux_backoff(scenario.network.has_linux_backoff());
     if let Some(deployment) = &scenario.system.deployment {
         config = config.with_deployment(deployment.clone(), scenario.workload.groups().count());
     }

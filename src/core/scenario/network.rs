@@ -48,6 +48,12 @@ impl Object for NetworkOptions {
         .optional(&mut self.link.queue_bytes, SIZE);
         keys.key("ordered", "whether nodes use connections, which keep messages in order")
             .omit_default(&mut self.ordered, FLAG);
+        keys.key(
+            "linux-backoff",
+            "whether TCP's retransmission timeout doubles up to two minutes, as on Linux, and not \
+            up to a second; default: in some seeds of a service's swarm",
+        )
+        .optional(&mut self.linux_backoff, FLAG);
         keys.key("links", "overrides for links between regions; later entries win")
             .omit_default(&mut self.regions, REGION_LINKS);
         keys.key("messages", "rules for single messages: drop, delay or duplicate them")

@@ -9,9 +9,9 @@
 //! time whether the original was lost or only slow, and only in the first case does the rest follow
 //! (RFC 3522). So a slow link is not flooded.
 //!
-//! The timeout doubles only up to a second, as with `net.ipv4.tcp_rto_max_ms = 1000`. With the
-//! default of two minutes, a cluster would stay silent long after a partition, and most of a run
-//! would be spent on waiting.
+//! In most runs the timeout doubles only up to a second, as with `net.ipv4.tcp_rto_max_ms = 1000`.
+//! With Linux's default of two minutes, a cluster stays silent long after a partition, and much of
+//! a run is spent on waiting. So only runs with `network.linux-backoff` have that.
 //!
 //! Between machines, a message of more than one Ethernet packet arrives in pieces, so a `recv` may
 //! return only a part of it. A segment for each packet would make large transfers expensive. So
@@ -40,7 +40,8 @@ pub const SEND_BUFFER: usize = 2 << 20;
 /// The default size of the receive buffer, in bytes.
 pub const RECEIVE_BUFFER: usize = 256 << 10;
 
-/// The least and the greatest retransmission timeout. The handshake uses the greatest.
+/// The least and the greatest retransmission timeout, before any backoff as on Linux. The handshake
+/// begins with the greatest.
 const TIMEOUT_MIN: Duration = Duration::from_millis(200);
 const TIMEOUT_MAX: Duration = Duration::from_secs(1);
 
@@ -75,7 +76,7 @@ pub enum Phase {
 }
 
 /// The probes by which an idle connection notices that its peer is gone.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keepalive {
     /// The silence before the first probe.
     pub idle: Duration,
@@ -101,6 +102,8 @@ pub struct Settings {
     pub is_remote: bool,
     /// Whether the first segment of a flight to another machine may be as large as any other.
     pub is_warm: bool,
+    /// Whether the retransmission timeout doubles up to two minutes.
+    pub has_linux_backoff: bool,
 }
 
 /// The retransmission timer.
@@ -110,7 +113,7 @@ struct Retry {
     since: LocalTime,
     /// When to retransmit next.
     at: LocalTime,
-    /// The current timeout, which doubles with each retransmission, up to `TIMEOUT_MAX`.
+    /// The current timeout, which doubles with each retransmission, up to a limit.
     timeout: Duration,
     /// When the first segment was first sent again.
     repeated_at: Option<LocalTime>,

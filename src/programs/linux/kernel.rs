@@ -170,8 +170,11 @@ impl Kernel {
         let pid = 300 + boot.below(30_000) as Pid;
         let process = Process::first(pid, tracee.memory(), descriptions, files.first_directories());
 
+        let network = Network::new(&identity, networking, orphans);
+        network.set_linux_backoff(launch.has_linux_backoff);
+
         let mut kernel = Self {
-            network: Network::new(&identity, networking, orphans),
+            network,
             identity,
             clock,
             alarms: Alarms::default(),

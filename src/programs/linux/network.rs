@@ -84,6 +84,10 @@ impl Network {
         }
     }
 
+    pub fn set_linux_backoff(&self, has_linux_backoff: bool) {
+        self.tcp.borrow_mut().has_linux_backoff = has_linux_backoff;
+    }
+
     pub fn listens_on(&self, port: u16) -> bool {
         self.tcp.borrow().listens_on(port)
     }

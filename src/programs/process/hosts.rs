@@ -34,7 +34,7 @@ impl ProgramHost {
     #[must_use]
     pub fn nodes(&self, config: &SystemConfig) -> Box<dyn Host> {
         if let Some((deployment, clients)) = config.deployment() {
-            return servers::host(deployment, clients);
+            return servers::host(deployment, clients, config.has_linux_backoff());
         }
         // Without servers, the nodes are a service on tokio, or else Maelstrom programs.
         if !self.0.host.is_defined_by_workload {
@@ -49,6 +49,7 @@ impl ProgramHost {
             service_delay: config.duration_range("service-delay"),
             decode_view: None,
             settings: None,
+            has_linux_backoff: config.has_linux_backoff(),
         };
         settings.host()
     }

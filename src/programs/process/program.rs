@@ -64,6 +64,8 @@ pub struct ProgramSettings {
     pub decode_view: Option<DecodeView>,
     /// The values of a service's settings. It gets them with the message `init`.
     pub settings: Option<serde_json::Value>,
+    /// Whether their TCP backs off as on Linux.
+    pub has_linux_backoff: bool,
 }
 
 impl ProgramSettings {
@@ -79,6 +81,7 @@ impl ProgramSettings {
             service_delay: Default::default(),
             decode_view: None,
             settings: None,
+            has_linux_backoff: config.has_linux_backoff(),
         }
     }
 
@@ -368,6 +371,7 @@ impl Node for Program {
         let host_names = ctx.nodes().map(|node| self.settings.names.name(node)).collect();
         let mut launch =
             command::launch_node(&self.settings.command, self.id, host_names, page_cache);
+        launch.has_linux_backoff = self.settings.has_linux_backoff;
         if worker::is_needed() {
             launch.environment.push(format!("{}=1", worker::WORKER));
         }

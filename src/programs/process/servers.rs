@@ -54,8 +54,13 @@ use crate::servers::server::Server;
 use crate::servers::setup::Setup;
 
 /// The machines of a run with real servers and this many clients.
-pub(crate) fn host(deployment: &Deployment, clients: usize) -> Box<dyn Host> {
-    let cluster = Rc::new(ServerCluster::new(deployment, clients));
+pub(crate) fn host(
+    deployment: &Deployment,
+    clients: usize,
+    has_linux_backoff: bool,
+) -> Box<dyn Host> {
+    let cluster = ServerCluster { has_linux_backoff, ..ServerCluster::new(deployment, clients) };
+    let cluster = Rc::new(cluster);
     let nodes = NodeHost::with_kernel_hooks(move |id| {
         let cluster = Rc::clone(&cluster);
         if id.index() < cluster.deployment.size() {
@@ -143,6 +148,8 @@ struct ServerCluster {
     deployment: Deployment,
     /// The machine of the first administrator. Those of the others follow.
     administrator: NodeId,
+    /// Whether the TCP of all machines backs off as on Linux.
+    has_linux_backoff: bool,
     state: RefCell<ServerClusterState>,
 }
 
@@ -182,7 +189,12 @@ struct PeerRestarts {
 impl ServerCluster {
     fn new(deployment: &Deployment, clients: usize) -> Self {
         let administrator = NodeId((deployment.size() + clients) as u32);
-        Self { deployment: deployment.clone(), administrator, state: RefCell::default() }
+        Self {
+            deployment: deployment.clone(),
+            administrator,
+            has_linux_backoff: false,
+            state: RefCell::default(),
+        }
     }
 
     /// Notes that a server has a new kernel, which knows no connections.
@@ -241,7 +253,8 @@ impl ServerCluster {
         // Each server also has the name of its kind as a host name.
         let aliases =
             self.deployment.nodes().map(|(id, kind, _)| (id, kind.name.clone())).collect();
-        let launch = Launch { aliases, date: self.deployment.date, ..launch };
+        let has_linux_backoff = self.has_linux_backoff;
+        let launch = Launch { aliases, date: self.deployment.date, has_linux_backoff, ..launch };
         command::on_node(launch, ctx.id(), self.host_names(ctx), page_cache)
     }
 }

@@ -9,6 +9,8 @@
 )]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod backoff;
 #[allow(dead_code, reason = "the fast tests use the rest")]
 mod common;
 #[cfg(target_os = "linux")]

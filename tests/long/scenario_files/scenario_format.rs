@@ -346,9 +346,9 @@ fn network() -> BoxedStrategy<NetworkOptions> {
         fates
     });
 
-    let options = (change(), of(0_u64..1 << 40), any::<bool>(), regions, fates);
+    let options = (change(), of(0_u64..1 << 40), any::<bool>(), of(any::<bool>()), regions, fates);
     options
-        .prop_map(|(change, queue_bytes, ordered, regions, fates)| NetworkOptions {
+        .prop_map(|(change, queue_bytes, ordered, linux_backoff, regions, fates)| NetworkOptions {
             link: LinkOptions {
                 delay: change.delay.unwrap_or_default(),
                 loss: change.loss.unwrap_or_default(),
@@ -359,6 +359,7 @@ fn network() -> BoxedStrategy<NetworkOptions> {
             },
             client_delay: if ordered { change.delay } else { None },
             ordered,
+            linux_backoff,
             regions,
             fates,
         })

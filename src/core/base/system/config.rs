@@ -23,6 +23,7 @@ pub struct SystemConfig {
     twins: Twins,
     workload: &'static str,
     fifo_tasks: bool,
+    linux_backoff: bool,
     seed: u64,
     /// The real servers, and the number of their clients.
     deployment: Option<(Deployment, usize)>,
@@ -84,6 +85,7 @@ impl SystemConfig {
             twins: Twins { identities: 0, originals: Vec::new() },
             workload: "",
             fifo_tasks: false,
+            linux_backoff: false,
             seed: 0,
             deployment: None,
         }
@@ -142,6 +144,24 @@ impl SystemConfig {
     #[doc(hidden)]
     pub const fn has_fifo_tasks(&self) -> bool {
         self.fifo_tasks
+    }
+
+    /// The longest retransmission timeout of TCP on Linux, and so with `network.linux-backoff`.
+    #[doc(hidden)]
+    pub const LINUX_BACKOFF_MAX: Duration = Duration::from_secs(120);
+
+    /// Sets whether TCP backs off as on Linux. It is the scenario's `network.linux-backoff`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_linux_backoff(self, linux_backoff: bool) -> Self {
+        Self { linux_backoff, ..self }
+    }
+
+    /// Whether TCP backs off as on Linux.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn has_linux_backoff(&self) -> bool {
+        self.linux_backoff
     }
 
     /// Sets the seed of the run.

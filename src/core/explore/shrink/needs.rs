@@ -17,6 +17,9 @@ use elara_simulation::steps::plan::{Firings, Step};
 /// The most timers that are tried.
 const TIMERS_MAX: usize = 8;
 
+const NEEDS_BACKOFF: &str = "This run needs TCP to back off as on Linux (`network.linux-backoff`): \
+    after a cut has healed, a connection can stay silent for as long again.";
+
 /// A failing scenario.
 pub(super) struct Needs<'a> {
     pub system: &'a dyn System,
@@ -26,9 +29,19 @@ pub(super) struct Needs<'a> {
 }
 
 impl Needs<'_> {
-    /// A sentence about the settings that it needs, and one about a timer that must be late.
+    /// A sentence each about the settings that it needs, the backoff of TCP, and a timer that must
+    /// be late.
     pub fn sentences(&self) -> Vec<String> {
-        self.settings().into_iter().chain(self.overdue_timer()).collect()
+        self.settings().into_iter().chain(self.backoff()).chain(self.overdue_timer()).collect()
+    }
+
+    fn backoff(&self) -> Option<String> {
+        if !self.scenario.network.has_linux_backoff() {
+            return None;
+        }
+        let mut changed = self.scenario.clone();
+        changed.network.linux_backoff = None;
+        self.lacks_failure(&changed).then(|| NEEDS_BACKOFF.to_owned())
     }
 
     fn settings(&self) -> Option<String> {

@@ -59,9 +59,11 @@ pub(super) fn run_all(shrinker: &mut Shrinker<'_>, original_run: &RunReport) {
         shrinker.restart_from(timed);
     }
 
-    // Any change may hide the failure of a long run, so FIFO order is tried again after shrinking.
+    // Any change may hide the failure of a long run, so these are tried again after shrinking.
+    try_short_backoff(shrinker);
     try_fifo_tasks(shrinker);
     run_timed(shrinker);
+    try_short_backoff(shrinker);
     try_fifo_tasks(shrinker);
 
     // A shrunk run often still fails as steps, even if the long one did not.
@@ -71,6 +73,13 @@ pub(super) fn run_all(shrinker: &mut Shrinker<'_>, original_run: &RunReport) {
         if forms::mostly_waits(shrinker.best()) || shrinker.runner.must_stop() {
             shrinker.restart_from(timed);
         }
+    }
+}
+
+/// Tries to let TCP retransmit each second, instead of backing off as on Linux.
+fn try_short_backoff(shrinker: &mut Shrinker<'_>) {
+    if shrinker.best().network.has_linux_backoff() {
+        shrinker.apply(|scenario| scenario.network.linux_backoff = None);
     }
 }
 

@@ -1,11 +1,15 @@
 //! The switches, choices and limits of a user's cluster. Each seed draws those that a scenario does
-//! not state, with or without a swarm.
+//! not state, with or without a swarm. A swarm also draws the backoff of a service's TCP.
 
 use elara_base::system::{OptionKind, OptionSchema, OptionValue};
 use elara_scenario::Scenario;
 use elara_simulation::world::nemesis::swarm::stream_of;
 
 use crate::experiment::size::lower_limits_where;
+
+/// One seed in this many has the backoff of Linux. Its connections may stay silent for as long
+/// again as a cut has lasted, so the rest of such a run tests little else.
+const LINUX_BACKOFF_ONE_IN: u64 = 8;
 
 /// The settings that seeds vary, and that the scenario does not state.
 pub(super) fn unstated(scenario: &Scenario) -> Vec<OptionSchema> {
@@ -26,6 +30,22 @@ pub(super) fn draw_choices(scenario: &mut Scenario, seed: u64) -> Vec<String> {
         }
     }
     phrases
+}
+
+/// Lets the TCP of a service back off as on Linux, in some seeds. Returns a phrase if it does.
+///
+/// Real servers get it only if their scenario states it: their runs cost too much for silence. Nor
+/// does a scenario that sets limits on its outages.
+pub(super) fn draw_backoff(scenario: &mut Scenario, seed: u64) -> Option<String> {
+    let limits_outages = scenario.service_level.is_some() || scenario.availability.is_some();
+    let is_drawn = scenario.host().has_tasks
+        && scenario.network.linux_backoff.is_none()
+        && !limits_outages
+        && stream_of(seed, "network.linux-backoff").one_in(LINUX_BACKOFF_ONE_IN);
+    is_drawn.then(|| {
+        scenario.network.linux_backoff = Some(true);
+        "TCP backs off as on Linux".to_owned()
+    })
 }
 
 /// Lowers the limits that the scenario does not state, in a run whose size is not drawn. Returns a

@@ -5,11 +5,15 @@
 //! be as long as the faults have lasted, so a correct node may sleep for a multiple of that time.
 //! A timer far beyond it is no consequence of the faults, and no excuse for a stall.
 //!
+//! If TCP backs off as on Linux, a connection may stay silent for its longest timeout after the
+//! last cut has healed. The nodes' own time begins only then.
+//!
 //! The scenarios of elara's own systems are made for their timers.
 
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
+use elara_base::system::SystemConfig;
 
 use crate::Simulation;
 
@@ -31,7 +35,10 @@ impl Simulation {
     pub(super) fn first_limit(&self) -> Duration {
         let is_stepped = self.observer.outcome.played.steps.is_some();
         let factor = if is_stepped && self.has_own_timers() { HIDDEN_TIMEOUT_FACTOR } else { 0 };
-        self.options.recovery + self.now.since(Instant::ZERO).min(HIDDEN_TIME_MAX) * factor
+        let hidden = self.now.since(Instant::ZERO).min(HIDDEN_TIME_MAX) * factor;
+        let has_backoff = self.options.network.has_linux_backoff();
+        let silence = if has_backoff { SystemConfig::LINUX_BACKOFF_MAX } else { Duration::ZERO };
+        self.options.recovery + hidden + silence
     }
 
     /// Raises the limit if a node has a long timer.

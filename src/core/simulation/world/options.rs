@@ -25,11 +25,21 @@ pub struct NetworkOptions {
     /// which takes [`RETRANSMISSION`](crate::world::network::RETRANSMISSION). Only a cut or a
     /// restart loses messages, and [`Node::on_link`](elara_base::node::Node::on_link) reports it.
     pub ordered: bool,
+    /// Whether the retransmission timeout of TCP doubles up to two minutes, as on Linux, and not up
+    /// to one second. `None`: only in some seeds of a service's swarm.
+    pub linux_backoff: Option<bool>,
     /// Messages with explicit fates, each at most once.
     pub fates: Vec<MessageFate>,
 }
 
 impl NetworkOptions {
+    /// Whether TCP backs off as on Linux, in a run whose seed has made its choices.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn has_linux_backoff(&self) -> bool {
+        self.linux_backoff == Some(true)
+    }
+
     /// The delay of a fast message on the fastest link.
     #[must_use]
     pub fn fast_delay(&self) -> Duration {

@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use elara_base::primitives::time::LocalTime;
+use elara_base::system::SystemConfig;
 
 use super::{
     ACCEPT_TIMEOUT, Connection, DATA_TIMEOUT, Keepalive, LINGER, Phase, Retry, TIMEOUT_MAX,
@@ -92,7 +93,13 @@ impl Connection {
         if let Some(retry) = &mut self.retry
             && retry.at <= now
         {
-            retry.timeout = (2 * retry.timeout).min(TIMEOUT_MAX);
+            let longest = match (self.settings.has_linux_backoff, self.phase, retry.repeated_at) {
+                (false, ..) => TIMEOUT_MAX,
+                // Linux first sends a tail loss probe (RFC 8985), which does not count.
+                (true, Phase::Open, None) => retry.timeout,
+                (true, ..) => SystemConfig::LINUX_BACKOFF_MAX,
+            };
+            retry.timeout = (2 * retry.timeout).min(longest);
             retry.at = now + retry.timeout;
             retry.repeated_at.get_or_insert(now);
             self.must_probe = true;

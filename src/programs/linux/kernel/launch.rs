@@ -46,6 +46,8 @@ pub struct Launch {
     pub aliases: Vec<(NodeId, String)>,
     /// The wall clock at time 0, as the time since 1970; `None`: a day in November 2023.
     pub date: Option<Duration>,
+    /// Whether the retransmission timeout of TCP doubles up to two minutes, as on Linux.
+    pub has_linux_backoff: bool,
     /// The memory that the node has kept from its earlier starts.
     pub page_cache: PageCache,
     /// Whether the trace gets a note about each system call.

@@ -59,6 +59,8 @@ pub(super) struct Tcp {
     pub captured: Option<Vec<IpPayload>>,
     /// The program's uses of its sockets, if they are recorded.
     pub notes: Option<SocketNotes>,
+    /// Whether the retransmission timeout doubles up to two minutes.
+    pub has_linux_backoff: bool,
 }
 
 impl Tcp {
@@ -79,6 +81,7 @@ impl Tcp {
             output: Vec::new(),
             captured: None,
             notes: None,
+            has_linux_backoff: false,
         }
     }
 

@@ -118,7 +118,7 @@ impl Endpoint {
 
     /// The settings of a connection, from the socket's options. `is_remote` is whether the peer is
     /// on another node.
-    pub fn settings(&self, is_remote: bool) -> Settings {
+    pub fn settings(&self, is_remote: bool, has_linux_backoff: bool) -> Settings {
         let option = |name| self.common.int_option(IPPROTO_TCP, name) as u32;
         let seconds = |name| Duration::from_secs(option(name).into());
         let keepalive = || Keepalive {
@@ -139,6 +139,7 @@ impl Endpoint {
             keepalive: self.common.is_on(SOL_SOCKET, libc::SO_KEEPALIVE).then(keepalive),
             is_remote,
             is_warm: false,
+            has_linux_backoff,
         }
     }
 

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
-use elara_tcp::connection::Connection;
+use elara_tcp::connection::{Connection, Settings};
 use elara_tcp::segment::{Content, TcpSegment};
 
 use super::Tcp;
@@ -80,11 +80,15 @@ impl Tcp {
         }
         ensure(!self.routes.contains_key(&route), EADDRNOTAVAIL)?;
 
-        let is_remote = !self.host.owns(route.to.ip());
-        let settings = self.endpoints[&id].settings(is_remote);
+        let settings = self.settings(id, route.to);
         let connection = Connection::open(route, self.random.word(), settings, self.now);
         self.attach(id, connection);
         Ok(())
+    }
+
+    /// The settings of a connection to `peer`, from the options of a socket.
+    pub(super) fn settings(&self, id: SocketId, peer: SocketAddr) -> Settings {
+        self.endpoints[&id].settings(!self.host.owns(peer.ip()), self.has_linux_backoff)
     }
 
     /// An ephemeral port for a route. Connections to different peers can share one, but not with a
@@ -140,8 +144,7 @@ impl Tcp {
             return;
         }
 
-        let is_remote = !self.host.owns(segment.route.from.ip());
-        let settings = endpoint.settings(is_remote);
+        let settings = self.settings(listener, segment.route.from);
         let id = self.add(endpoint.common.child());
         self.endpoint(id).owner = Owner::Handshake(listener);
         let connection = Connection::accept(segment, self.random.word(), settings, self.now);

@@ -267,12 +267,10 @@ impl Protocol for TcpSocket {
 
     fn on_option(&self) {
         let mut tcp = self.tcp.borrow_mut();
-        let host = tcp.host;
-        let endpoint = tcp.endpoint(self.id);
-        let Some(connection) = &endpoint.connection else { return };
+        let Some(connection) = &tcp.endpoints[&self.id].connection else { return };
 
-        let is_remote = !host.owns(connection.route.to.ip());
-        endpoint.connected().settings = endpoint.settings(is_remote);
+        let settings = tcp.settings(self.id, connection.route.to);
+        tcp.endpoint(self.id).connected().settings = settings;
         tcp.after_change(self.id);
     }
 }

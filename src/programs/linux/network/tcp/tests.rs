@@ -97,7 +97,8 @@ impl Pair {
     fn set_option(&mut self, side: usize, level: i32, name: i32, value: i32) {
         self.end(side).common.set_option(level, name, &value.to_le_bytes()).unwrap();
         let is_remote = true;
-        let settings = self.end(side).settings(is_remote);
+        let has_linux_backoff = false;
+        let settings = self.end(side).settings(is_remote, has_linux_backoff);
         self.change(side, |connection| connection.settings = settings);
     }
 
