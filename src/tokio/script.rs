@@ -119,11 +119,19 @@ impl<S: 'static> ScriptContext<S> {
 
     /// Partitions hosts from the other nodes of the service, and from the stores. The script still
     /// reaches them.
+    ///
+    /// # Panics
+    /// If no node or store is left.
     pub async fn isolate(&self, hosts: impl Hosts) -> ActiveFault {
         let isolated = self.ids(hosts);
         let mut others = self.nodes();
         others.extend(self.host.stores.iter().flat_map(|store| self.ids(store.name)));
         others.retain(|host| !isolated.contains(host));
+        assert!(
+            !others.is_empty(),
+            "`isolate` cuts hosts off from the service's other nodes and its stores, but there are \
+             none; to cut them off from the script or another host, call `partition`"
+        );
         self.partition(isolated, others).await
     }
 

@@ -150,6 +150,15 @@ fn a_script_never_goes_on_without_a_fault_that_it_has_asked_for() {
 }
 
 #[test]
+fn isolating_all_nodes_advises_a_partition() {
+    let cluster = echoes(async |sim| {
+        sim.isolate(sim.nodes()).await;
+        Ok(())
+    });
+    expect_violation(&cluster, "panic", &["there are none", "call `partition`"]);
+}
+
+#[test]
 fn wrong_hosts_are_named() {
     for (hosts, problem) in [
         (&["n4"][..], "no host `n4`; the hosts are n1, n2, n3, operator"),
