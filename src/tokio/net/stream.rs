@@ -1,7 +1,7 @@
 //! TCP listeners and streams.
 
 use std::future::{self, poll_fn};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, IoSlice};
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -129,6 +129,11 @@ impl TcpStream {
         either!(&self.0, socket => socket.try_write(bytes))
     }
 
+    /// As [`try_write`](Self::try_write), for several parts.
+    pub fn try_write_vectored(&self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        either!(&self.0, socket => socket.try_write_vectored(parts))
+    }
+
     /// Reads bytes without consuming them.
     pub async fn peek(&self, buffer: &mut [u8]) -> io::Result<usize> {
         poll_fn(|context| self.poll_peek(context, &mut ReadBuf::new(buffer))).await
@@ -162,24 +167,28 @@ impl TcpStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        let stream = match &self.0 {
+            Either::Real(stream) => stream,
+            Either::Simulated(stream) => return stream.poll_read(context, buffer),
+        };
         loop {
-            ready!(self.poll_read_ready(context))?;
-            match either!(&self.0, socket => socket.try_read_buf(buffer)) {
+            ready!(stream.poll_read_ready(context))?;
+            match stream.try_read_buf(buffer) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 result => return Poll::Ready(result.map(drop)),
             }
         }
     }
 
-    /// `poll_write` through a shared reference, like `poll_receive`.
+    /// Makes a write once the stream is ready for it, like `poll_receive`.
     pub(super) fn poll_send(
         &self,
         context: &mut Context<'_>,
-        bytes: &[u8],
+        write: impl Fn(&Self) -> io::Result<usize>,
     ) -> Poll<io::Result<usize>> {
         loop {
             ready!(self.poll_write_ready(context))?;
-            match self.try_write(bytes) {
+            match write(self) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 result => return Poll::Ready(result),
             }

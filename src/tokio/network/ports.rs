@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 
+use elara_sandbox::posix::os_error;
 use elara_tcp::address::IpHost;
 
 /// Linux's `ip_local_port_range`.
@@ -26,30 +27,36 @@ impl<T> Default for Ports<T> {
 
 impl<T: Default> Ports<T> {
     /// Adds a socket, and returns its address. For the port 0, `number` chooses a free one.
+    /// `is_held` tells whether a connection keeps the socket from an address.
     pub fn bind(
         &mut self,
         host: IpHost,
         address: SocketAddr,
         number: u64,
+        is_held: impl Fn(SocketAddr) -> bool,
     ) -> io::Result<SocketAddr> {
         let ip = address.ip().to_canonical();
         if !ip.is_unspecified() && !host.owns(ip) {
-            return Err(ErrorKind::AddrNotAvailable.into());
+            return Err(os_error(ErrorKind::AddrNotAvailable));
         }
 
         let is_free = |port: &u16| {
-            // Two sockets may share a port only if no packet could be meant for both.
-            let mut others = self.0.iter().filter(|(other, _)| other.port() == *port);
-            !others.any(|(other, _)| covers(other.ip(), ip) || covers(ip, other.ip()))
+            let address = SocketAddr::new(ip, *port);
+            self.rivals(address).next().is_none() && !is_held(address)
         };
         let port = match address.port() {
             0 => ephemeral(number).find(is_free),
             port => Some(port).filter(is_free),
         };
 
-        let address = SocketAddr::new(ip, port.ok_or(ErrorKind::AddrInUse)?);
+        let address = SocketAddr::new(ip, port.ok_or_else(|| os_error(ErrorKind::AddrInUse))?);
         self.0.push((address, T::default()));
         Ok(address)
+    }
+
+    /// The sockets that keep another one from this address.
+    pub fn rivals(&self, address: SocketAddr) -> impl Iterator<Item = &T> {
+        self.0.iter().filter(move |(other, _)| overlap(address, *other)).map(|(_, socket)| socket)
     }
 
     /// The socket that gets the packets for this address.
@@ -68,6 +75,11 @@ impl<T: Default> Ports<T> {
         let (_, socket) = self.0.remove(index.expect("a socket is dropped once"));
         socket
     }
+}
+
+/// Whether a packet could be meant for sockets at both addresses.
+pub(super) fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
+    one.port() == other.port() && (covers(one.ip(), other.ip()) || covers(other.ip(), one.ip()))
 }
 
 /// Whether a socket that is bound to `bound` gets the packets for `ip`. `0.0.0.0` covers all of

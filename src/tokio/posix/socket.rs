@@ -14,7 +14,8 @@ use elara_sandbox::posix::{Fd, Received, is_pool_thread, refuse};
 use tokio::io::ReadBuf;
 
 use super::options::{
-    Name, ONLY_IPV6, Options, RECEIVE_BYTES, RECEIVE_TIMEOUT, REUSES_PORT, SEND_TIMEOUT,
+    Name, ONLY_IPV6, Options, RECEIVE_BYTES, RECEIVE_TIMEOUT, REUSES_ADDRESS, REUSES_PORT,
+    SEND_TIMEOUT,
 };
 use super::{os_error, process, unserved};
 use crate::network::Readiness;
@@ -69,7 +70,7 @@ impl Socket {
             libc::SOCK_DGRAM => false,
             _ => return unserved("socket(SOCK_RAW)"),
         };
-        let state = State::new(style, Options::default(), Endpoint::Unbound);
+        let state = State::new(style, Options::new(is_tcp), Endpoint::Unbound);
         Ok(Self { is_ipv6, is_tcp, state: state.into() })
     }
 
@@ -81,14 +82,15 @@ impl Socket {
             Endpoint::Udp(socket) => socket.local_addr().ok(),
             Endpoint::Unbound => None,
         };
+        let options = match &endpoint {
+            Endpoint::Bound(listener) | Endpoint::Listener(listener) => listener.options().into(),
+            Endpoint::Stream(stream) => stream.options().into(),
+            Endpoint::Udp(_) | Endpoint::Unbound => Options::new(false),
+        };
         Self {
             is_ipv6: address.is_some_and(|address| address.is_ipv6()),
             is_tcp: !matches!(endpoint, Endpoint::Udp(_)),
-            state: State {
-                address,
-                ..State::new(libc::SOCK_NONBLOCK, Options::default(), endpoint)
-            }
-            .into(),
+            state: State { address, ..State::new(libc::SOCK_NONBLOCK, options, endpoint) }.into(),
         }
     }
 
@@ -131,22 +133,27 @@ impl Socket {
         }
 
         let bound = if self.is_tcp {
-            let listener = SimulatedListener::reserve(&process(), local);
+            let listener = SimulatedListener::reserve(&process(), local, state.options.of_tcp());
             listener
                 .and_then(|listener| Ok((listener.local_addr()?, Endpoint::Bound(listener.into()))))
         } else {
             let socket = SimulatedUdp::bind(&process(), local);
             socket.and_then(|socket| Ok((socket.local_addr()?, Endpoint::Udp(socket.into()))))
         };
-        let (local, endpoint) = match bound {
-            Err(error)
-                if error.kind() == ErrorKind::AddrInUse
-                    && state.options.number(REUSES_PORT) != 0 =>
-            {
+        if bound.as_ref().is_err_and(|error| error.kind() == ErrorKind::AddrInUse) {
+            let would_share = if self.is_tcp {
+                SimulatedListener::would_share
+            } else {
+                SimulatedUdp::would_share
+            };
+            if state.options.number(REUSES_PORT) != 0 {
                 return unserved("bind(a port that SO_REUSEPORT shares)");
             }
-            bound => bound?,
-        };
+            if state.options.number(REUSES_ADDRESS) != 0 && would_share(&process(), local) {
+                return unserved("bind(a port that SO_REUSEADDR shares)");
+            }
+        }
+        let (local, endpoint) = bound?;
         state.address = Some(SocketAddr::new(address.ip(), local.port()));
         state.endpoint = endpoint;
         state.apply_options();
@@ -205,8 +212,8 @@ impl Socket {
             Endpoint::Bound(reserved) => Some(reserved.local_addr()?),
             Endpoint::Listener(_) | Endpoint::Stream(_) => return Err(os_error(libc::EISCONN)),
         };
-        state.endpoint = Endpoint::Stream(SimulatedStream::open(&process(), from, peer)?.into());
-        state.apply_options();
+        let stream = SimulatedStream::open(&process(), from, peer, state.options.of_tcp())?;
+        state.endpoint = Endpoint::Stream(stream.into());
         if !state.is_blocking {
             return Err(os_error(libc::EINPROGRESS));
         }
@@ -265,8 +272,12 @@ impl Socket {
 
     pub fn shut_down(&self, how: Shutdown) -> Result<()> {
         let state = self.state();
-        let Endpoint::Stream(stream) = &state.endpoint else {
-            return Err(ErrorKind::NotConnected.into());
+        let stream = match &state.endpoint {
+            Endpoint::Stream(stream) => stream,
+            Endpoint::Listener(_) if how == Shutdown::Write => return Ok(()),
+            Endpoint::Listener(_) => return unserved("shutdown(a listener)"),
+            Endpoint::Udp(_) => return unserved("shutdown(a UDP socket)"),
+            Endpoint::Unbound | Endpoint::Bound(_) => return Err(ErrorKind::NotConnected.into()),
         };
         stream.peer_addr()?;
         if how != Shutdown::Write {
@@ -311,15 +322,10 @@ impl Socket {
 
         self.retry(OUT, flags, |state| match &state.endpoint {
             Endpoint::Stream(stream) => stream.try_write_parts(parts),
-            Endpoint::Udp(socket) => {
-                let to = to.or_else(|| socket.peer_addr().ok());
-                let to = to.ok_or_else(|| os_error(libc::EDESTADDRREQ))?;
-                // Its only error without a kind is that the datagram is too long.
-                socket.try_send_to(&parts.concat(), to).map_err(|error| match error.kind() {
-                    ErrorKind::Other => os_error(libc::EMSGSIZE),
-                    _ => error,
-                })
-            }
+            Endpoint::Udp(socket) => match to {
+                Some(to) => socket.try_send_to(&parts.concat(), to),
+                None => socket.try_send(&parts.concat()),
+            },
             _ => Err(ErrorKind::BrokenPipe.into()),
         })
     }
@@ -352,8 +358,8 @@ impl Socket {
         let can_read = events & IN != 0
             && match endpoint {
                 Endpoint::Listener(listener) => listener.poll_ready(context).is_ready(),
-                Endpoint::Stream(stream) => stream.poll_read_ready(context).is_ready(),
-                Endpoint::Udp(socket) => socket.poll_recv_ready(context).is_ready(),
+                Endpoint::Stream(stream) => stream.poll_input(context).is_ready(),
+                Endpoint::Udp(socket) => socket.poll_input(context).is_ready(),
                 Endpoint::Unbound | Endpoint::Bound(_) => false,
             };
         let can_write = events & OUT != 0
@@ -416,12 +422,15 @@ impl State {
     fn apply_options(&self) {
         let options = &self.options;
         match &self.endpoint {
-            Endpoint::Stream(stream) if options.affects_connection() => {
-                stream.set_timeouts(options.keepalive(), options.user_timeout());
-                stream.set_resets_on_close(options.resets_on_close());
+            Endpoint::Bound(listener) | Endpoint::Listener(listener) => {
+                listener.set_options(options.of_tcp());
             }
-            Endpoint::Udp(socket) => socket.set_capacity(options.number(RECEIVE_BYTES) as usize),
-            _ => {}
+            Endpoint::Stream(stream) => stream.set_options(options.of_tcp()),
+            Endpoint::Udp(socket) => {
+                let reuses_address = options.number(REUSES_ADDRESS) != 0;
+                socket.set_options(options.number(RECEIVE_BYTES) as usize, reuses_address);
+            }
+            Endpoint::Unbound => {}
         }
     }
 }
