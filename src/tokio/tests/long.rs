@@ -23,6 +23,8 @@ mod durability;
 mod every_fault;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod files;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod socket_calls;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod spinning;
 mod statements;

@@ -6,6 +6,7 @@ mod processes;
 mod refusals;
 mod requests;
 mod shutdown;
+mod sockets;
 mod threads;
 mod values;
 mod views;
