@@ -225,9 +225,14 @@ pub fn known_sequences() -> Vec<Vec<Call>> {
         restart(true, false),
         restart(true, true),
         vec![SetOption { is_tcp: true, name: OptionName::KeepaliveIdle, value: 0 }],
+        vec![SetOption { is_tcp: true, name: OptionName::HopLimit, value: 0 }],
         vec![Flood(4_096)],
         vec![Bind(None), send(1), receive, Udp(0, UdpCall::Readable), receive],
         vec![Bind(None), send(TOO_LONG), Udp(0, UdpCall::Send(1))],
         connected(true, &[Stream(0, StreamCall::WriteVectored(4, 4))]),
+        connected(
+            true,
+            &[Stream(1, StreamCall::Abort), Stream(0, StreamCall::WriteVectored(0, 0))],
+        ),
     ]
 }

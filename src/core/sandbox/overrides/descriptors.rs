@@ -70,8 +70,12 @@ overrides! {
     }
 
     fn writev(fd: c_int, parts: *const iovec, count: c_int) -> isize {
-        // SAFETY: the caller provides `count` buffers.
-        serve(fd, |posix| posix.write(fd, &unsafe { gather(parts, count as usize) }, None))
+        serve(fd, |posix| {
+            // SAFETY: the caller provides `count` buffers.
+            let mut parts = unsafe { gather(parts, count as usize) };
+            parts.retain(|part| !part.is_empty());
+            posix.write(fd, &parts, None)
+        })
     }
 
     fn fcntl(fd: c_int, command: c_int, value: c_long) -> c_int {

@@ -25,8 +25,8 @@ enum Values {
     Flag,
     /// From the first to the second.
     Range(i32, i32),
-    /// From 0 to 255, and -1 for the default.
-    Byte,
+    /// From this minimum to 255, and -1 for the default.
+    Byte(i32),
     /// A size in bytes, with this minimum. Linux doubles it to allow for its bookkeeping.
     Buffer(i32),
 }
@@ -53,9 +53,9 @@ const fn values_and_default(common: &SocketCommon, level: i32, name: i32) -> Opt
             libc::IP_BIND_ADDRESS_NO_PORT => (Flag, 0),
             libc::IP_MULTICAST_LOOP | libc::IP_MULTICAST_ALL => (Flag, 1),
             libc::IP_MULTICAST_IF => (Range(i32::MIN, i32::MAX), 0),
-            libc::IP_TOS => (Byte, 0),
-            libc::IP_TTL => (Byte, 64),
-            libc::IP_MULTICAST_TTL => (Byte, 1),
+            libc::IP_TOS => (Byte(0), 0),
+            libc::IP_TTL => (Byte(1), 64),
+            libc::IP_MULTICAST_TTL => (Byte(0), 1),
             libc::IP_MTU_DISCOVER => (Range(0, 5), 1),
             _ => return None,
         },
@@ -64,9 +64,9 @@ const fn values_and_default(common: &SocketCommon, level: i32, name: i32) -> Opt
             libc::IPV6_RECVPKTINFO | libc::IPV6_RECVHOPLIMIT | libc::IPV6_RECVTCLASS => (Flag, 0),
             libc::IPV6_MULTICAST_LOOP | libc::IPV6_MULTICAST_ALL => (Flag, 1),
             libc::IPV6_MULTICAST_IF => (NON_NEGATIVE, 0),
-            libc::IPV6_TCLASS => (Byte, 0),
-            libc::IPV6_UNICAST_HOPS => (Byte, 64),
-            libc::IPV6_MULTICAST_HOPS => (Byte, 1),
+            libc::IPV6_TCLASS => (Byte(0), 0),
+            libc::IPV6_UNICAST_HOPS => (Byte(0), 64),
+            libc::IPV6_MULTICAST_HOPS => (Byte(0), 1),
             libc::IPV6_MTU_DISCOVER => (Range(0, 5), 1),
             _ => return None,
         },
@@ -191,10 +191,10 @@ impl SocketCommon {
         let number = match values {
             Values::Flag => (number != 0).into(),
             Values::Range(min, max) if (min..=max).contains(&number) => number,
-            Values::Byte if number == -1 => default,
-            Values::Byte if (0..=255).contains(&number) => number,
+            Values::Byte(_) if number == -1 => default,
+            Values::Byte(min) if (min..=255).contains(&number) => number,
             Values::Buffer(min) => min.max(2 * (number as u32).min(BUFFER_MAX as u32) as i32),
-            Values::Range(..) | Values::Byte => return Err(EINVAL),
+            Values::Range(..) | Values::Byte(_) => return Err(EINVAL),
         };
 
         self.options.borrow_mut().numbers.insert((level, name), number);

@@ -69,11 +69,14 @@ impl Sockets {
                 let Poll::Ready(accepted) = poll_once(listener.accept()) else {
                     return Some("pending".to_owned());
                 };
-                text(accepted.and_then(|(stream, peer)| {
-                    stream.set_nodelay(true)?;
-                    self.streams.push(stream);
-                    Ok(self.routes.iter().rposition(|route| *route == (peer, local)))
-                }))
+                let (stream, peer) = accepted.unwrap();
+                stream.set_nodelay(true).unwrap();
+                // Some versions of tokio take a new stream for readable, until its first read.
+                take_events().await;
+                let first_read = text(stream.try_read(&mut []));
+                self.streams.push(stream);
+                let route = self.routes.iter().rposition(|route| *route == (peer, local));
+                format!("{route:?}, {first_read}")
             }
             Call::CloseListener(listener) => remove(&mut self.listeners, listener)?,
             Call::Stream(stream, call) => self.on_stream(stream, call, number)?,
