@@ -218,6 +218,7 @@ pub fn known_sequences() -> Vec<Vec<Call>> {
         connected(before, &[close(1), close(0), CloseListener(0), listen])
     };
     let send = |bytes| Udp(0, UdpCall::SendTo { to: 0, bytes });
+    let write = Stream(1, StreamCall::Write(1));
     let receive = Udp(0, UdpCall::TryReceive(5));
     vec![
         restart(false, false),
@@ -230,6 +231,7 @@ pub fn known_sequences() -> Vec<Vec<Call>> {
         vec![Bind(None), send(1), receive, Udp(0, UdpCall::Readable), receive],
         vec![Bind(None), send(TOO_LONG), Udp(0, UdpCall::Send(1))],
         connected(true, &[Stream(0, StreamCall::WriteVectored(4, 4))]),
+        connected(true, &[Stream(0, StreamCall::ShutDownBoth), write, write]),
         connected(
             true,
             &[Stream(1, StreamCall::Abort), Stream(0, StreamCall::WriteVectored(0, 0))],
