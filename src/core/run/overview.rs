@@ -21,6 +21,7 @@ use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, TOO_MA
 
 use crate::exposure::Search;
 use crate::overview::partitions::sides;
+use crate::packet_texts::without_secrets;
 use crate::report::{
     Exposure, MessageCounts, NodeSymptoms, Overview, RunRecording, RunReport, ViolationReport,
     ViolationStatus,
@@ -112,14 +113,14 @@ pub(super) fn report(mut context: RunContext<'_>, mut outcome: Outcome) -> RunRe
         notices: crate::notices::reports(&outcome, &overview),
         coverage: coverage.collect(),
         never_reached: never_reached.map(str::to_owned).collect(),
-        overview,
         recording: RunRecording {
+            texts: without_secrets(outcome.texts, &outcome.trace, overview.cluster.size()),
             trace: outcome.trace,
-            texts: outcome.texts,
             snapshots: outcome.snapshots,
             snapshot_gaps: outcome.snapshot_gaps.clone(),
             history: outcome.history,
         },
+        overview,
         ..judged
     }
 }

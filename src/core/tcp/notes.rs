@@ -41,11 +41,10 @@ impl SocketNotes {
         }
 
         let route = connection.route;
-        let socket = SocketId {
-            connection: connection.opener_number(),
-            end: u8::from(route.from < route.to),
-            peer: self.host.node_at(route.to.ip()).expect("a route leads to a node"),
-        };
+        // A program may try any address.
+        let Some(peer) = self.host.node_at(route.to.ip()) else { return };
+        let end = u8::from(route.from < route.to);
+        let socket = SocketId { connection: connection.opener_number(), end, peer };
         self.bytes += size_of::<Note>() + bytes.len();
         if self.bytes > BYTES_MAX {
             return self

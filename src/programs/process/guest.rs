@@ -94,7 +94,9 @@ impl Guest {
         if ctx.version() != INITIAL_VERSION {
             launch.environment.push(format!("ELARA_VERSION={}", ctx.version()));
         }
-        Ok(Self { kernel: Some(Kernel::start(launch, ctx.machine())?), ..Self::default() })
+        let kernel = Kernel::start(launch, ctx.machine())?;
+        kernel.record_sockets(ctx.machine());
+        Ok(Self { kernel: Some(kernel), ..Self::default() })
     }
 
     /// `None` after the program has ended.

@@ -382,11 +382,6 @@ impl Node for Program {
             }
             Err(StartError::Program(reason)) => return self.fail(&reason, ctx),
         }
-        if self.is_service()
-            && let Some(kernel) = self.guest.kernel()
-        {
-            kernel.record_sockets(ctx.machine());
-        }
         self.send_init(ctx);
     }
 

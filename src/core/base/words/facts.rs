@@ -12,7 +12,6 @@ use crate::trace::{
     LossReason, Milestone, Stop,
 };
 use crate::words::debug::rust_name;
-use crate::words::payloads::preview;
 use crate::words::{
     Sentence, Words, count_of, format_duration, join_list, losses, operations,
     with_thousands_separators,
@@ -220,9 +219,12 @@ impl Words<'_> {
             NoteKind::Call(_, CallStage::TimedOut) => format!("gets a timeout for `{text}`"),
             NoteKind::Call(_, CallStage::Dropped) => format!("stops waiting for `{text}`"),
             NoteKind::Socket(socket, usage) => {
-                let peer = self.node(socket.peer);
+                let peer = self.endpoint(socket.peer.into());
                 match usage {
-                    SocketUse::Wrote => format!("writes {} to {peer}", preview(bytes)),
+                    // One write does not show whether its bytes are a password.
+                    SocketUse::Wrote => {
+                        format!("writes {} to {peer}", count_of(bytes.len() as u64, "byte"))
+                    }
                     SocketUse::Read(0) => format!("reads the end of a stream from {peer}"),
                     SocketUse::Read(count) => {
                         format!("reads {} from {peer}", count_of(*count as u64, "byte"))

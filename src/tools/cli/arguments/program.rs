@@ -108,8 +108,8 @@ impl LogArguments {
         }
 
         let words = run.words();
-        let wanted = run.recording.trace.iter().filter(|event| match event.fact {
-            Fact::Note(_) => self.errors,
+        let wanted = run.recording.trace.iter().filter(|event| match &event.fact {
+            Fact::Note(note) => self.errors && !note.kind.is_traffic(),
             Fact::Sent { .. } | Fact::Delivered { .. } => self.messages,
             _ => false,
         });
