@@ -206,8 +206,10 @@ impl Judge<'_> {
                 }
                 Fact::Note(note) => {
                     texts.push(format!("{} {}", note.text, note.contradicted_by));
-                    if let NoteKind::Knows(source) = note.kind {
-                        nodes.insert(source);
+                    match note.kind {
+                        NoteKind::Knows(source) => _ = nodes.insert(source),
+                        NoteKind::Socket(socket, _) => _ = nodes.insert(socket.peer),
+                        _ => {}
                     }
                 }
                 Fact::Claimed(claim) => {

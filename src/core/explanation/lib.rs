@@ -29,6 +29,7 @@ mod selection;
 pub mod servers;
 mod step;
 mod traffic;
+mod transactions;
 
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::time::Instant;
@@ -45,6 +46,7 @@ use crate::render::Renderer;
 use crate::selection::FaultList;
 use crate::selection::Selection;
 pub use crate::step::{ExplanationStep, Relevance, StepSource};
+use crate::traffic::Traffic;
 
 /// The effects of a longer step get a line of their own.
 const LINE_WIDTH: usize = 76;
@@ -112,7 +114,8 @@ impl Explanation {
         // Describes events, and replaces references in messages with the names of this run.
         let words = &run.words();
 
-        let exchanges = &traffic::exchanges(words.index().notes());
+        let Traffic { exchanges, transactions: queries } =
+            &Traffic::of(words.index().notes(), run.overview.cluster.size());
 
         let mut selection = Selection::until(run, words, at);
         let history = TracedHistory {
@@ -126,7 +129,7 @@ impl Explanation {
         // Find the operations that show the violation, and all invariants that the run has broken.
         let proof = prove(&history, violation.property, found);
         let rules = broken_rules(scenario, run);
-        selection.pick_for_violation(violation, &proof, &rules, faults);
+        selection.pick_for_violation(violation, &proof, &rules, faults, queries);
         if faults == FaultList::Reduced && scenario.workload.script.is_some() {
             selection.pick_all_operations_if_few(violation);
         }
@@ -236,7 +239,10 @@ impl Explanation {
             };
 
             let whole = format!("{head} {}.", step.sentence());
-            if whole.len() > LINE_WIDTH && !step.effects().is_empty() {
+            if step.is_transaction && !step.effects().is_empty() {
+                lines.push(format!("{head} {}:", step.action()));
+                lines.extend(step.effects().iter().map(|statement| format!("     {statement}")));
+            } else if whole.len() > LINE_WIDTH && !step.effects().is_empty() {
                 lines.push(format!("{head} {}", step.action()));
                 lines.push(format!("   => {}.", step.effects().join("; ")));
             } else {

@@ -16,7 +16,7 @@ use crate::traffic::{Abort, AbortKind, Exchange, TEXT_MAX, Transfer, peer_of};
 /// The number of requests that are shown of those that one write has pipelined.
 const PIPELINED_MAX: usize = 4;
 /// A message is late if its receiver reads it more than this after it was written.
-const LATE: Duration = Duration::from_millis(20);
+pub(crate) const LATE: Duration = Duration::from_millis(20);
 /// The number of events after a note among which its packet is looked for.
 const PACKET_EVENTS_MAX: usize = 2_000;
 
@@ -38,7 +38,7 @@ impl<'a> Renderer<'a> {
     }
 
     /// The sending of the first data in the turn of a write, and its delivery or loss.
-    fn packet_of(&self, write: &Event) -> Option<[u64; 2]> {
+    pub(crate) fn packet_of(&self, write: &Event) -> Option<[u64; 2]> {
         let index = self.words.index();
         // The packets of a turn come before the notes of its sockets.
         let earlier = index.before(write.number).iter().rev().take(PACKET_EVENTS_MAX);
@@ -139,6 +139,6 @@ impl<'a> Renderer<'a> {
 }
 
 /// The note that reads a message, if that is late.
-fn late_read<'a>(transfer: &Transfer<'a>) -> Option<&'a Event> {
+pub(crate) fn late_read<'a>(transfer: &Transfer<'a>) -> Option<&'a Event> {
     transfer.read.filter(|read| read.at.since(transfer.written.at) > LATE)
 }

@@ -7,6 +7,7 @@
 //!   the checker's proof -> the handlers of its operations        (operations)
 //!                       -> their log entries, and the leaders    (replicas)
 //!                       -> the broken rules that touch all that
+//!                       -> transactions of databases             (transactions)
 //!                       -> notes and log lines                   (notes)
 //!                       -> faults, and what they have hit        (faults)
 //!                       -> requests on TCP connections           (requests)
@@ -17,13 +18,16 @@
 //! a checker reports. A *note* is a remark that a node writes into the trace. To *follow* an event
 //! is to pick the events that explain it.
 
+mod anomalies;
 mod calls;
 mod faults;
+mod mentions;
 mod notes;
 mod operations;
 mod replicas;
 mod requests;
 mod senders;
+mod transactions;
 
 use std::ops::RangeInclusive;
 
@@ -43,7 +47,7 @@ use crate::Relevance::{self, Context, Essential, Linked};
 pub(crate) use crate::selection::faults::FaultList;
 use crate::selection::operations::WithNote;
 pub(crate) use crate::selection::replicas::is_election;
-use crate::traffic::Exchange;
+use crate::traffic::{Exchange, Transaction};
 
 /// The number of pieces of a checker's evidence that are shown.
 const EVIDENCE_MAX: usize = 6;
@@ -52,6 +56,8 @@ const EVIDENCE_MAX: usize = 6;
 pub(crate) struct Selection<'a> {
     /// The events, by their numbers.
     pub events: SortedMap<u64, (&'a Event, Relevance)>,
+    /// The transactions of databases, in the order of their starts.
+    pub transactions: Vec<(&'a Transaction<'a>, Relevance)>,
     /// The evidence that says more than an event.
     pub evidence: Vec<(Evidence, Relevance)>,
     /// The broken rules that get a step.
@@ -76,6 +82,10 @@ pub(crate) struct Selection<'a> {
     touched: SortedSet<u64>,
     /// The picked HTTP requests. Those of the proof come first.
     requests: Vec<&'a Exchange<'a>>,
+    /// The ids in the essential transactions, such as UUIDs.
+    ids: Vec<&'a str>,
+    /// Whether the picked transactions show an anomaly, which may need no fault.
+    has_anomaly: bool,
 }
 
 /// The event that a checker blames, or else the one that completes its evidence.
@@ -93,6 +103,7 @@ impl<'a> Selection<'a> {
 
         Self {
             events: SortedMap::new(),
+            transactions: Vec::new(),
             evidence: Vec::new(),
             findings: Vec::new(),
             files: Vec::new(),
@@ -106,6 +117,8 @@ impl<'a> Selection<'a> {
             nodes: SortedSet::new(),
             touched: SortedSet::new(),
             requests: Vec::new(),
+            ids: Vec::new(),
+            has_anomaly: false,
         }
     }
 
@@ -117,13 +130,16 @@ impl<'a> Selection<'a> {
         proof: &HistoryProof<'a>,
         rules: &'a [(Property, Violation)],
         faults: FaultList,
+        transactions: &'a [Transaction<'a>],
     ) {
         self.pick_proof(violation, proof);
         self.pick_evidence(violation, proof.operations.first().copied());
         self.pick_findings(violation, rules);
 
+        self.pick_transactions(violation, proof, transactions);
+
         self.pick_flagged_note(violation);
-        if !self.has_mistake() {
+        if !self.has_mistake() && !self.has_essential_transaction() {
             self.pick_last_decisions();
         }
         self.pick_leader();

@@ -9,6 +9,7 @@ use elara_checkers::{Actor, Evidence, Observation, Violation};
 
 use crate::render::Renderer;
 use crate::selection::{Selection, decisive_event};
+use crate::traffic::Transaction;
 
 /// The author of a step's sentence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +60,8 @@ pub struct ExplanationStep {
     pub(crate) similar_nodes: Vec<String>,
     /// In a stepped run: all that follows from it before the next step.
     pub(crate) effects: Vec<String>,
+    /// Whether it shows a transaction. `effects` then has its statements, if they are several.
+    pub(crate) is_transaction: bool,
 }
 
 impl ExplanationStep {
@@ -75,6 +78,7 @@ impl ExplanationStep {
             sentence,
             similar_nodes: Vec::new(),
             effects: Vec::new(),
+            is_transaction: false,
         }
     }
 
@@ -98,6 +102,18 @@ impl ExplanationStep {
         };
         let step = Self::new(event.at, source, renderer.sentence(event));
         Self { node: event.node, events: renderer.events(event), ..step }
+    }
+
+    fn of_transaction(renderer: &Renderer<'_>, transaction: &Transaction<'_>) -> Self {
+        let (sentence, statements) = renderer.describe_transaction(transaction);
+        let begin = transaction.begin();
+        Self {
+            node: begin.node,
+            events: renderer.events_of_transaction(transaction),
+            is_transaction: true,
+            effects: statements,
+            ..Self::new(begin.at, StepSource::Event, sentence)
+        }
     }
 
     /// The step of a piece of evidence. One without a time is about the state at `end`.
@@ -159,6 +175,12 @@ impl ExplanationStep {
         matches!(self.source, StepSource::Checker(_) | StepSource::Node)
     }
 
+    /// Whether it shows a transaction on a database, or a single statement.
+    #[must_use]
+    pub const fn is_transaction(&self) -> bool {
+        self.is_transaction
+    }
+
     /// A label that names the checker or the node that has flagged it, if it is wrong.
     #[must_use]
     pub fn label(&self) -> Option<String> {
@@ -178,7 +200,8 @@ impl ExplanationStep {
         }
     }
 
-    /// The effects of an input of a node, such as the fields that it has changed.
+    /// The effects of an input of a node, such as the fields that it has changed, or the statements
+    /// of a transaction.
     #[must_use]
     pub fn effects(&self) -> &[String] {
         &self.effects
@@ -238,6 +261,10 @@ pub(crate) fn of_selection(
         ..ExplanationStep::of_event(renderer, event)
     });
 
+    let transactions = selection.transactions.iter().map(|&(transaction, relevance)| {
+        ExplanationStep { relevance, ..ExplanationStep::of_transaction(renderer, transaction) }
+    });
+
     let evidence = selection.evidence.iter().map(|(fact, relevance)| ExplanationStep {
         relevance: *relevance,
         ..ExplanationStep::of_observation(words, fact, end, &|input| renderer.sentence(input))
@@ -254,7 +281,8 @@ pub(crate) fn of_selection(
         ..ExplanationStep::of_finding(words, property.name, found)
     });
 
-    let mut steps: Vec<ExplanationStep> = events.chain(evidence).chain(findings).collect();
+    let mut steps: Vec<ExplanationStep> =
+        events.chain(transactions).chain(evidence).chain(findings).collect();
     sort(&mut steps);
     steps.dedup_by(|next, step| step.try_merge(next, words));
     steps

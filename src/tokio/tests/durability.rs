@@ -180,9 +180,8 @@ fn points_after_power_failure(cluster: Cluster, file_system: &str) -> BTreeSet<S
 
 fn expect_table(is_traced: bool) {
     for file_system in BOTH {
-        let cluster = service(async |host| {
-            Ok(try_case(TABLE[host.index() as usize].0, host.index()).await?)
-        });
+        let cluster =
+            service(async |host| Ok(try_case(TABLE[host.index() as usize].0, host.index()).await?));
         let cluster = cluster.nodes(TABLE.len());
         let cluster = if is_traced { cluster.traced() } else { cluster };
         let points = points_after_power_failure(cluster, file_system);
@@ -249,7 +248,8 @@ fn random_calls_leave_the_same_files_in_each_host() {
     let sequences = draw::<Files>(BATCH * effort::sample_size(4, 200));
     for (batch, file_system) in sequences.chunks(BATCH).zip(BOTH.iter().cycle()) {
         let input = &*serde_json::to_string(batch).unwrap().leak();
-        let files_in = |host| points_after_power_failure(cluster_of_sequences(host, input), file_system);
+        let files_in =
+            |host| points_after_power_failure(cluster_of_sequences(host, input), file_system);
         let traced = files_in(Host::Traced);
 
         for types in [Types::Theirs, Types::Ours] {

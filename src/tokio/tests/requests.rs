@@ -174,6 +174,28 @@ fn another_protocol_shows_its_first_printable_bytes() {
 }
 
 #[test]
+fn a_websocket_shows_its_frames_after_the_upgrade() {
+    let upgrade = b"GET /ws HTTP/1.1\r\nupgrade: websocket\r\n\r\n".to_vec();
+    let frame = b"\x81\x85\0\0\0\0add 1".to_vec();
+    let response = b"HTTP/1.1 101 Switching Protocols\r\n\r\n\x81\x05wrong";
+    let parts = [
+        "api responds `101 Switching Protocols`",
+        r#"n1 sends "......add 1" (11 bytes) to api"#,
+        r#"api sends "..wrong" (7 bytes) to n1"#,
+    ];
+    expect_violation(&wrong_sum("api", vec![upgrade, frame], response), "linearizability", &parts);
+}
+
+#[test]
+fn a_service_shows_its_commands_to_redis_without_the_password() {
+    let commands = [&b"*2\r\n$4\r\nAUTH\r\n$7\r\nhunter2\r\n"[..], b"INCRBY 0 1\r\n"];
+    let cluster = wrong_sum("api", commands.map(<[u8]>::to_vec).to_vec(), b"+OK\r\n:7\r\n");
+    let message = violation_message(&cluster);
+    assert!(message.contains("n1 sends `INCRBY 0 1` to api; api answers `7`"), "{message}");
+    assert!(!message.contains("hunter2"), "{message}");
+}
+
+#[test]
 fn a_datagram_shows_its_first_printable_bytes() {
     let serve = async |_| -> Result {
         let socket = UdpSocket::bind("0.0.0.0:53").await?;

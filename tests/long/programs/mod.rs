@@ -9,6 +9,7 @@ mod containment;
 mod crash_errors;
 mod crash_model;
 mod crash_search;
+mod databases;
 mod debugging;
 mod deployment;
 mod elsewhere;

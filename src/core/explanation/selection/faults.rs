@@ -87,14 +87,24 @@ impl<'a> Selection<'a> {
             .zip(&overview.faults)
             .filter(|(_, span)| why_no_effect(overview, span).is_none())
             .partition(|(_, span)| span.fault.is_repair());
-        faults.sort_by_cached_key(|(began, span)| self.fault_rank(began, span));
+        faults.sort_by_cached_key(|(began, span)| {
+            (!self.meets_transaction(span), self.fault_rank(began, span))
+        });
 
         // The nodes that the recovery phase switches off stay down, so that fault is never left
         // out.
         let (switch_offs, mut faults): (Vec<_>, Vec<_>) =
             faults.into_iter().partition(|(_, span)| span.origin == FaultOrigin::RecoveryPhase);
 
-        if is_reduced || faults.len() <= FEW_FAULTS {
+        // The essential transactions narrow the time in which a fault can matter.
+        let near = faults.iter().filter(|(_, span)| self.meets_transaction(span)).count();
+        if !is_reduced && (self.has_anomaly || near > 0) {
+            // A later fault may still lose what they have committed.
+            let is_next_harmful = faults.get(near).is_some_and(|(_, span)| destroys_state(span));
+            let count = near.min(NEAREST_FAULTS);
+            let count = count + usize::from(is_next_harmful && count == near && !self.has_anomaly);
+            self.other_faults = faults.split_off(count).len();
+        } else if is_reduced || faults.len() <= FEW_FAULTS {
             self.pick(repairs.into_iter().take(FEW_FAULTS).map(|(began, _)| began), Context);
         } else {
             self.other_faults = faults.split_off(NEAREST_FAULTS).len();
@@ -121,7 +131,10 @@ impl<'a> Selection<'a> {
 
             if is_reduced || is_unexplained {
                 let is_near = rank < NEAREST_FAULTS;
-                self.pick_interrupted(began, span, is_near && is_unexplained);
+                // The transactions show what it has hit.
+                if !self.has_essential_transaction() {
+                    self.pick_interrupted(began, span, is_near && is_unexplained);
+                }
                 let error = self.first_error(began, later, complaints);
                 self.pick(error, if is_near { Context } else { Nearby });
             }

@@ -281,9 +281,12 @@ impl<'a> Selection<'a> {
         complaints.retain(|line| !violation.message.contains(&excerpt(&message(line.text))));
 
         let is_unanswered = violation.severity() == Severity::NoAnswer;
-        let in_time = complaints
-            .iter()
-            .filter(|line| is_unanswered || self.period.contains(&line.event.number));
+        let in_time = complaints.iter().filter(|line| {
+            if self.has_essential_transaction() && !is_unanswered {
+                return self.is_near_transaction(line.event.at, line.event.at);
+            }
+            is_unanswered || self.period.contains(&line.event.number)
+        });
         let most_severe =
             in_time.min_by_key(|line| (line.event.node.is_none(), Reverse(line.severity)));
         self.pick(most_severe.map(|line| line.event), Linked);
@@ -300,6 +303,10 @@ impl<'a> Selection<'a> {
 
         if let Some(line) = proof.missed.and_then(|job| self.last_line_about(job)) {
             return self.pick([line], Linked);
+        }
+
+        if self.has_anomaly {
+            return;
         }
 
         // Otherwise, show where the servers that should have done the work are stuck.

@@ -35,7 +35,13 @@ impl<'a> Selection<'a> {
         // After a wrong answer, nothing explains it.
         let end = *self.period.end();
         let all = &all[..all.partition_point(|it| it.request.written.number <= end)];
-        if all.is_empty() {
+        // A request that has an id of the essential transactions is about the same thing.
+        let has_id = |it: &&Exchange<'_>| {
+            it.target.is_some() && self.ids.iter().any(|id| it.request.text.contains(id))
+        };
+        self.pick_exchanges(ends(all.iter().filter(has_id).collect(), MESSAGES_MAX), Essential);
+        // A real program does not tell for which operation it sends any other request.
+        if all.is_empty() || !self.run.overview.host().has_tasks {
             return;
         }
         // The requests say more than the arrivals of segments.
@@ -47,7 +53,7 @@ impl<'a> Selection<'a> {
         let (requests, messages): (Exchanges<'a>, Exchanges<'a>) =
             all.iter().partition(|it| it.target.is_some());
         self.pick_attempts_of_operations(wrong, &requests);
-        if self.requests.is_empty() {
+        if self.requests.is_empty() && self.transactions.is_empty() {
             self.pick_exchanges(requests.iter().rev().take(LAST_REQUESTS).copied(), Context);
         }
 
@@ -72,7 +78,7 @@ impl<'a> Selection<'a> {
             self.pick_last_repetition(&requests);
         }
         // A run with many faults has many harmless drops.
-        if is_stuck || self.other_faults == 0 {
+        if is_stuck || (self.other_faults == 0 && !self.has_essential_transaction()) {
             self.pick_earlier_drop(is_stuck, &requests);
         }
     }
@@ -159,10 +165,10 @@ fn sent_for<'a>(
     own.map(|(_, exchange)| *exchange).collect()
 }
 
-/// At most `count` exchanges: the first and the last ones.
-fn ends(mut exchanges: Exchanges<'_>, count: usize) -> Exchanges<'_> {
-    if exchanges.len() > count {
-        exchanges.drain(count / 2..exchanges.len() - count / 2);
+/// At most `count` items: the first and the last ones.
+pub(super) fn ends<T>(mut items: Vec<T>, count: usize) -> Vec<T> {
+    if items.len() > count {
+        items.drain(count / 2..items.len() - count / 2);
     }
-    exchanges
+    items
 }

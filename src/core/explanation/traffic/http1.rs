@@ -28,9 +28,9 @@ pub(super) fn parse(from_client: &[u8], from_server: &[u8]) -> Vec<HttpExchange>
 
         request_at = request.range.end;
         response_at = response.as_ref().map_or(from_server.len(), |it| it.range.end);
-        let is_last = response.as_ref().is_some_and(|it| ends_http(&request.head, &it.head));
-        exchanges.push(HttpExchange { request, response, reset: None });
-        if is_last {
+        let is_upgrade = response.as_ref().is_some_and(|it| ends_http(&request.head, &it.head));
+        exchanges.push(HttpExchange { request, response, reset: None, is_upgrade });
+        if is_upgrade {
             break;
         }
     }

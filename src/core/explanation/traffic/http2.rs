@@ -39,7 +39,7 @@ pub(super) fn parse(from_client: &[u8], from_server: &[u8]) -> Vec<HttpExchange>
 
     let exchange = |(id, Half { message, reset })| {
         let response = responses.remove(&id).and_then(|half| half.message);
-        Some(HttpExchange { request: message?, response, reset })
+        Some(HttpExchange { request: message?, response, reset, is_upgrade: false })
     };
     requests.into_iter().filter_map(exchange).collect()
 }

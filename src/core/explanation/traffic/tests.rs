@@ -1,5 +1,7 @@
 //! The parsers, on generated connections whose bytes are cut into writes and reads at any place.
 
+mod databases;
+
 use elara_base::node::note::{Note, SocketId};
 use elara_base::primitives::ids::GroupId;
 use elara_base::primitives::time::Instant;
@@ -46,8 +48,12 @@ impl Notes {
         notes
     }
 
+    fn traffic(&self) -> Traffic<'_> {
+        Traffic::of(&self.0.iter().collect::<Vec<_>>(), 2)
+    }
+
     fn exchanges(&self) -> Vec<Exchange<'_>> {
-        exchanges(&self.0.iter().collect::<Vec<_>>())
+        self.traffic().exchanges
     }
 
     /// The text of each request and of its response.
@@ -188,7 +194,7 @@ fn assert_printable_after(mut sides: [Vec<u8>; 2], damage: &[(Index, u8)]) {
 fn responses_without_a_body_and_interim_ones_keep_the_others_in_line() {
     let notes = conversation(
         b"HEAD /a HTTP/1.1\r\n\r\nPUT /b HTTP/1.1\r\nIdempotency-Key: 7\r\n\r\n\
-          GET /c HTTP/1.1\r\nUpgrade: websocket\r\n\r\nGET /not-http HTTP/1.1\r\n\r\n",
+          GET /c HTTP/1.1\r\nUpgrade: websocket\r\n\r\n\x81\x03add 1",
         b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nHTTP/1.1 100 Continue\r\n\r\n\
           HTTP/1.1 204 No Content\r\n\r\nHTTP/1.1 101 Switching\r\n\r\n\x81\x00",
     );
@@ -197,7 +203,9 @@ fn responses_without_a_body_and_interim_ones_keep_the_others_in_line() {
         ("`PUT /b` (idempotency-key: 7)", "`204 No Content`"),
         ("`GET /c`", "`101 Switching`"),
     ];
-    assert_eq!(notes.texts(), expected.map(|(one, other)| (one.into(), Some(other.into()))));
+    let expected = expected.map(|(one, other)| (one.into(), Some(other.into())));
+    let frames = [("\"..add 1\" (7 bytes)".into(), None), ("2 bytes".into(), None)];
+    assert_eq!(notes.texts(), [&expected[..], &frames].concat());
 }
 
 #[test]

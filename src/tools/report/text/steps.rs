@@ -12,6 +12,12 @@ const ROWS_MIN: usize = 10;
 /// The steps that fit in `rows_max` rows, the number of the others, and an empty line. The least
 /// relevant steps are dropped first.
 pub(super) fn render(explanation: &Explanation, rows_max: usize, width: usize) -> String {
+    // Essential transactions take many rows, and must not crowd out the events around them.
+    let mut extra = Explanation { steps: explanation.steps.clone(), ..Explanation::default() };
+    extra.steps.retain(|step| step.is_transaction() && step.relevance == Relevance::Essential);
+    let extra_rows = rows(&explanation_text(&extra.step_lines(), width), width);
+    let rows_max = rows_max.max(ROWS_MIN) + extra_rows;
+
     let mut shown = explanation.clone();
     loop {
         let mut text = explanation_text(&shown.step_lines(), width);
@@ -28,7 +34,7 @@ pub(super) fn render(explanation: &Explanation, rows_max: usize, width: usize) -
             .enumerate()
             .filter(|(_, step)| step.relevance > Relevance::Essential);
         match steps.max_by_key(|(_, step)| step.relevance) {
-            Some((position, _)) if rows(&text, width) > rows_max.max(ROWS_MIN) => {
+            Some((position, _)) if rows(&text, width) > rows_max => {
                 shown.steps.remove(position);
             }
             _ => return text,
