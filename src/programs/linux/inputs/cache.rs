@@ -4,10 +4,10 @@
 //!   KEY-ANSWERS.result:   checksum | answers | length | questions | result
 //! ```
 //!
-//! A key has one file for each set of [`Dependencies`] that it has met. A file gets its name when it
-//! is complete, and its checksum reveals damage. Every error only means that the work is done again.
-//! A lock for each key lets other processes wait for the result instead of repeating the work; no
-//! result depends on it. The files that were used longest ago make room for new ones.
+//! A key has one file for each set of [`Dependencies`] that it has met. A file gets its name when
+//! it is complete, and its checksum reveals damage. Every error only means that the work is done
+//! again. A lock for each key lets other processes wait for the result instead of repeating the
+//! work; no result depends on it. The files that were used longest ago make room for new ones.
 
 use std::cmp::Reverse;
 use std::fs::{self, DirBuilder, File, Metadata, TryLockError};

@@ -18,7 +18,7 @@ fn change(bench: &mut DiskBench, (kind, number, offset, len): (u8, u8, u64, usiz
         0 | 1 => bench.write(file, offset, &vec![number % 2; len]),
         2 => bench.call(|disk, now| disk.set_len(now, file, offset)),
         3 => bench.sync(file),
-        4 => bench.call(|disk, now| disk.link(now, &path, &other)),
+        4 => bench.call(|disk, now| disk.link(now, file, &other)),
         5 => bench.call(|disk, now| disk.rename(now, &path, &other)),
         _ => bench.call(|disk, now| disk.remove(now, &path)),
     };
@@ -44,7 +44,8 @@ proptest! {
         let read = DiskImage::from_bytes(&bytes).unwrap();
 
         // The text has every field, also one that is added later.
-        prop_assert!(format!("{read:?}") == format!("{image:?}"));
+        let [read, image] = [read, image].map(|image| format!("{image:?}"));
+        prop_assert!(read == image);
         prop_assert!(DiskImage::from_bytes(&bytes[..cut.index(bytes.len())]).is_none());
     }
 }

@@ -7,9 +7,9 @@
 //! ```
 //!
 //! Both moments last about a millisecond, so faults at random times seldom hit them. After the
-//! first, a connection may return to its pool inside a transaction. After the second, the server has
-//! committed, and its caller cannot know. Triggers find them without any knowledge of a protocol:
-//! the end of a server's sync, and a packet with data from a node that has handlers.
+//! first, a connection may return to its pool inside a transaction. After the second, the server
+//! has committed, and its caller cannot know. Triggers find them without any knowledge of a
+//! protocol: the end of a server's sync, and a packet with data from a node that has handlers.
 //!
 //! These faults come besides a seed's rounds, and have their own random stream.
 
