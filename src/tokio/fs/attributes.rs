@@ -50,7 +50,7 @@ pub(super) fn initialise(
 }
 
 /// Changes the attributes of an inode, and with them the time of their last change. `kind` names
-/// the one that the program has asked to change. With a `kind`, a power failure can lose the change.
+/// the one that the program has asked to change. A power failure can lose such a change.
 fn update(
     process: &Process,
     disk: &mut Disk<'_>,
