@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use elara_base::node::context::Machine;
 use elara_base::node::script::{ORDER_LINE, ScriptFault, ScriptOrder};
-use elara_tcp::address::address_of;
 
 use crate::host::StateSlot;
 use crate::process::Process;
@@ -82,10 +81,10 @@ impl<S: 'static> ScriptContext<S> {
         self.nodes().into_iter().filter(|node| !hosts.contains(node)).collect()
     }
 
-    /// The address of a node.
+    /// The present address of a node.
     #[must_use]
     pub fn address(&self, node: NodeId) -> IpAddr {
-        address_of(node).into()
+        crate::network::faults::present_address(node)
     }
 
     /// Looks at the value that the service has returned on a node, through any partition. `None`

@@ -235,11 +235,12 @@ impl Mutants {
 }
 
 /// The faults that nodes in Rust cannot have.
-pub const FAULTS_OF_SERVERS: [&str; 8] = [
+pub const FAULTS_OF_SERVERS: [&str; 9] = [
     "administer",
     "cancel",
     "execute",
     "kill-process",
+    "network-error",
     "pause-process",
     "pause-thread",
     "put-error",

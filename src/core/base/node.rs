@@ -20,6 +20,7 @@ pub mod intervention;
 pub mod kernel;
 pub mod layout;
 pub mod mistake;
+pub mod network;
 pub mod note;
 pub mod script;
 pub mod state;

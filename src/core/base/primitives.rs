@@ -8,6 +8,7 @@ pub mod fault_kind;
 pub mod file_system;
 pub mod ids;
 pub mod names;
+pub mod network_error;
 pub mod notice;
 pub mod printable;
 pub mod queue;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Absence, Fact, Stop};
+use elara_base::trace::{Absence, Fact, FaultKind, Stop};
 use elara_base::words::format_duration;
 use elara_run::report::Overview;
 use elara_simulation::outcome::{FaultOrigin, FaultSpan};
@@ -101,7 +101,10 @@ pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static s
         |node: &NodeId| matches!(overview.health.absence(*node, span.from), Some(Absence::Down(_)));
     Some(match span.fault {
         ConcreteFault::Message(_) => "no such message was sent",
-        _ if span.has_missed() => "no handler waited often enough",
+        _ if span.has_missed() && span.fault.kind() == FaultKind::Cancel => {
+            "no handler waited often enough"
+        }
+        _ if span.has_missed() => "no such call was made",
         ConcreteFault::Restart { .. } => "running already",
         ConcreteFault::Stop { .. } if !span.nodes.iter().all(is_down) => "stopping already",
         _ => "down already",

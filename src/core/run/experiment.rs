@@ -168,6 +168,7 @@ impl Experiment {
 
         // The new settings, such as fewer nodes, may allow other faults.
         let allowed = allowed_faults(scenario, entries)?;
+        changes.extend(settings::draw_new_addresses(scenario, &allowed, seed));
         self.possible_kinds = allowed.kinds().collect();
         let options = swarm_options(scenario, seed);
         let swarm = Swarm::draw(seed, allowed, options);

@@ -588,6 +588,7 @@ fn singular_and_plural(kind: &str) -> [String; 2] {
         (FaultKind::Crash, ["crash", "crashes"]),
         (FaultKind::DelayMessage, ["delayed message", "delayed messages"]),
         (FaultKind::DropMessage, ["dropped message", "dropped messages"]),
+        (FaultKind::NetworkError, ["network error", "network errors"]),
         (FaultKind::Partition, ["partition", "partitions"]),
         (FaultKind::PutError, ["put error", "put errors"]),
         (FaultKind::Pause, ["pause", "pauses"]),

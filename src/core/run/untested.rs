@@ -36,6 +36,8 @@ pub enum Part {
     PartitionsAtElections,
     /// A kind of fault that a swarm injects.
     Fault(Fault),
+    /// Look-ups of names that succeed late.
+    SlowLookups,
     /// All fault points.
     FaultPoints,
     /// One fault point.
@@ -123,6 +125,8 @@ pub enum Reason {
     MessagesAreValues,
     /// The machine cannot stop the system calls of a thread.
     NoGuard,
+    /// The nodes run on elara's kernel.
+    Traced,
     /// elara cannot look, for this reason.
     Unseen(String),
 }
@@ -163,6 +167,7 @@ impl fmt::Display for Part {
                 let row = INJECTED.iter().find(|(injected, ..)| injected == fault);
                 f.write_str(row.expect("a swarm injects it").2)
             }
+            Self::SlowLookups => f.write_str("slow look-ups"),
             Self::FaultPoints => f.write_str("fault points"),
             Self::FaultPoint(name) => write!(f, "the fault point `{name}`"),
             Self::Actions => f.write_str("actions"),
@@ -239,6 +244,7 @@ impl fmt::Display for Omission {
             Reason::NoGuard => f.write_str(
                 ": the run is not guarded, because that needs Linux with glibc and seccomp",
             ),
+            Reason::Traced => f.write_str(": traced nodes cannot have these"),
             Reason::Unseen(why) => write!(f, ": {why}"),
             Reason::NeverRead => f.write_str(": read by no node"),
             Reason::NeverHappened => f.write_str(": in no run with a verdict"),

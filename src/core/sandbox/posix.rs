@@ -134,7 +134,8 @@ pub trait Posix {
     fn read(&self, fd: Fd, buffer: &mut [MaybeUninit<u8>], offset: Option<u64>) -> Result<usize>;
     fn write(&self, fd: Fd, parts: &[&[u8]], offset: Option<u64>) -> Result<usize>;
 
-    fn getaddrinfo(&self, name: &str) -> Option<IpAddr>;
+    /// The error `WouldBlock` stands for `EAI_AGAIN`, and any other for `EAI_NONAME`.
+    fn getaddrinfo(&self, name: &str) -> Result<IpAddr>;
     fn socket(&self, domain: i32, style: i32) -> Result<Fd>;
     fn bind(&self, fd: Fd, address: SocketAddr) -> Result<()>;
     fn listen(&self, fd: Fd) -> Result<()>;

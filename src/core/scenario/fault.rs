@@ -22,7 +22,8 @@ use crate::codec::{
 use crate::distribution::DISTRIBUTION;
 use crate::error::{Decoded, Problem};
 use crate::fault::details::{
-    LOSES, clock_keys, cpu_keys, disk_keys, intervention_keys, link_keys, message_keys, point_keys,
+    LOSES, clock_keys, cpu_keys, disk_keys, intervention_keys, link_keys, message_keys,
+    network_error_keys, point_keys,
 };
 pub use crate::fault::table::FAULTS;
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
@@ -114,6 +115,7 @@ pub(super) fn fault_keys(fault: &mut ConcreteFault, keys: &mut Keys<'_>) {
             MachineFault::Point(point) => keys
                 .key(name, "the nodes, and the name of the point")
                 .nested(|keys| point_keys(target, point, keys)),
+            MachineFault::Network(error) => network_error_keys(target, error, keys),
             MachineFault::Disk(effect) => keys
                 .key(name, "the nodes, and what is wrong with their disks")
                 .nested(|keys| disk_keys(target, effect, keys)),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::network_error::NetworkError;
 use elara_base::system::survived::Fault;
 use elara_simulation::client::workload::Repair;
 use elara_simulation::world::assumptions::Budget;
@@ -15,7 +16,7 @@ use crate::codec::{Codec, FLAG, Named};
 use crate::distribution::DISTRIBUTION;
 use crate::entries::{Variant, variant};
 use crate::error::{Decoded, Problem};
-use crate::fault::details::{check_host, fault_points};
+use crate::fault::details::{check_host, check_network_error, fault_points};
 use crate::fault::{FAULTS, FaultSpec, Timing, duration_key, fault_keys, find_spec, spec_of};
 use crate::json::{Json, JsonContent};
 use crate::keys::{Context, Keys};
@@ -158,6 +159,14 @@ fn check_named_kind(json: &Json, name: &str, context: &Context<'_>) -> Decoded<(
         return Err(Problem::at(json, problem).hint("for messages, use `link` or `slow-link`"));
     }
 
+    if let Some(error) = NetworkError::ALL.into_iter().find(|error| error.name() == name) {
+        return check_network_error(json, error, context);
+    }
+    if matches!(name, "reset-before-write" | "late-wake") && !system.host.may_have_tcp() {
+        let problem = format!("`{name}` needs nodes with TCP connections");
+        return Err(Problem::at(json, problem).hint("use `partition` or `pause`"));
+    }
+
     let Some(spec) = FAULTS.iter().find(|spec| spec.name == name) else { return Ok(()) };
     match (spec.default_fault)() {
         ConcreteFault::Machine { effect: MachineFault::Kernel(intervention), .. } => {
@@ -165,6 +174,9 @@ fn check_named_kind(json: &Json, name: &str, context: &Context<'_>) -> Decoded<(
         }
         ConcreteFault::Machine { effect: MachineFault::Point(_), .. } => {
             fault_points(json, system).map(drop)
+        }
+        ConcreteFault::Machine { effect: MachineFault::Network(error), .. } => {
+            check_network_error(json, error, context)
         }
         ConcreteFault::Upgrade(_) => check_version(json, None, context),
         ConcreteFault::Reconfigure { .. } if system.host.has_client_programs => {

@@ -56,8 +56,19 @@ impl Object for NetworkOptions {
         .optional(&mut self.linux_backoff, FLAG);
         keys.key("links", "overrides for links between regions; later entries win")
             .omit_default(&mut self.regions, REGION_LINKS);
+        keys.key("new-addresses", "whether each restart gives its node a new address")
+            .omit_default(&mut self.new_addresses, FLAG);
         keys.key("messages", "rules for single messages: drop, delay or duplicate them")
             .omit_default(&mut self.fates, FATES);
+
+        keys.check(|json, context| {
+            if !self.new_addresses || context.system().host.can_change_addresses() {
+                return Ok(());
+            }
+            let key = json.get("new-addresses").unwrap_or(json);
+            Err(Problem::at(key, "`new-addresses` needs an async service that is not traced")
+                .hint("remove it; other nodes keep their addresses"))
+        });
     }
 }
 

@@ -124,6 +124,8 @@ pub(super) struct Faults {
     pub held_back: Vec<HeldBackFault>,
     pub silent_losses: Vec<SilentLoss>,
     pub power_losses: Vec<NodePowerLoss>,
+    /// How often each node has got a new address. It is empty until one has.
+    pub moves: Vec<u32>,
     /// Each set of severed links that the run has had. A flapping partition shares two of them.
     link_sets: SortedSet<Arc<LinkSet>>,
 }

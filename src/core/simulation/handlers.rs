@@ -12,6 +12,7 @@ use elara_base::node::context::{Machine, MachineParts};
 use elara_base::node::disk::{DiskAction, DiskError, DiskTicket};
 use elara_base::node::effects::Effect;
 use elara_base::node::host::Input;
+use elara_base::node::network::NetworkConditions;
 use elara_base::node::script::{RETURNED, STOP_EXCUSED};
 use elara_base::node::timers::TimerKey;
 use elara_base::node::turn::{Code, begin_acting};
@@ -80,7 +81,9 @@ impl Simulation {
             first_start: machine.first_start,
             fault_points: &machine.fault_points,
         };
-        let view = Machine::new(parts).with_version(machine.version);
+        let network =
+            NetworkConditions { errors: &machine.network_errors, moves: &self.faults.moves };
+        let view = Machine::new(parts).with_version(machine.version).with_network(network);
         run_turn(node, || self.host.handle(input, view, &mut machine.timers));
 
         assert!(self.now <= self.effects.now, "a handler does not end before it begins");
@@ -514,6 +517,10 @@ impl Simulation {
             self.record(start_cause, Some(node), Fact::Upgraded(version));
         }
         let cause = self.record(start_cause, Some(node), Fact::Started { incarnation });
+
+        if incarnation > 1 && self.options.network.new_addresses {
+            self.give_new_address(node, cause);
+        }
 
         self.connect(node, cause);
         self.deliver_input(node, cause, Input::Start);

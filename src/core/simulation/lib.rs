@@ -257,6 +257,7 @@ impl Simulation {
         panics::WANTS_BACKTRACE.set(self.options.states_from.is_some());
 
         if let Err(panic) = catch_node_panic(|| self.run_events(on_progress)) {
+            self.record_hits_before_panic(panic.node);
             let dump = self.dump_at_panic(&panic);
             self.observer.record_panic(self.now, &panic, dump);
         }

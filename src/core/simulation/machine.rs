@@ -10,6 +10,7 @@ use elara_base::node::effects::Effect;
 use elara_base::node::host::{Host, Input, MessageHandle};
 use elara_base::node::timers::Timers;
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
+use elara_base::primitives::network_error::NetworkError;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
@@ -125,6 +126,8 @@ pub(super) struct SimulatedMachine {
     slowdowns: Vec<(FaultId, Duration)>,
     /// The enabled fault points, by name.
     pub fault_points: Vec<(FaultId, &'static str)>,
+    /// The error of each active `network-error` fault.
+    pub network_errors: Vec<(FaultId, NetworkError)>,
 
     /// The last role that the process claimed in each group.
     pub roles: SortedMap<GroupId, (Generation, Role)>,
@@ -206,6 +209,7 @@ impl SimulatedMachine {
             handler_time: options.cpu.handler,
             slowdowns: Vec::new(),
             fault_points: Vec::new(),
+            network_errors: Vec::new(),
             roles: SortedMap::new(),
             recovering: SortedSet::new(),
             links: SortedMap::new(),

@@ -59,6 +59,18 @@ impl Simulation {
             run_node_code(node, || resume_unwind(Box::new(message)));
         }
     }
+
+    /// Records the calls that faults have hit in a handler that has then panicked. Its other
+    /// effects never happen, but these may be the cause of the panic.
+    pub(super) fn record_hits_before_panic(&mut self, node: NodeId) {
+        let hits = self.effects.list.iter().filter_map(|(_, effect)| match effect {
+            Effect::Intervened(fault, result) => Some((*fault, *result)),
+            _ => None,
+        });
+        for (fault, result) in hits.collect::<Vec<_>>() {
+            self.on_intervened(node, fault, result);
+        }
+    }
 }
 
 /// Runs code for whose panics this node is to blame.

@@ -1,4 +1,7 @@
 //! The addresses of the simulated network. A node has the loopback addresses and one IPv4 address.
+//!
+//! A node that *moves* gets a new address, which differs in its second byte. Packets for its old
+//! ones still travel to it, and it ignores them.
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -9,6 +12,19 @@ use elara_base::primitives::ids::NodeId;
 #[must_use]
 pub const fn address_of(node: NodeId) -> Ipv4Addr {
     Ipv4Addr::from_bits(u32::from_be_bytes([10, 0, 0, 1]) + node.0)
+}
+
+/// The second byte of the address of a node that has moved is at least this.
+const MOVED_BYTE_MIN: u8 = 128;
+
+/// The address of a node that has moved this often. Addresses repeat after 128 moves.
+#[must_use]
+pub const fn address_after(node: NodeId, moves: u32) -> Ipv4Addr {
+    let [first, _, third, fourth] = address_of(node).octets();
+    match moves.checked_sub(1) {
+        Some(earlier) => Ipv4Addr::new(first, MOVED_BYTE_MIN | earlier as u8, third, fourth),
+        None => address_of(node),
+    }
 }
 
 /// The sender and the receiver of a packet.
@@ -35,19 +51,21 @@ pub struct IpHost {
     pub node: NodeId,
     /// The number of nodes.
     pub nodes: u32,
+    /// How often the node has moved.
+    pub moves: u32,
 }
 
 impl IpHost {
     /// The address at which other nodes reach it.
     #[must_use]
     pub const fn address(self) -> Ipv4Addr {
-        address_of(self.node)
+        address_after(self.node, self.moves)
     }
 
     /// Whether packets for this address stay within the node.
     #[must_use]
     pub fn owns(self, ip: IpAddr) -> bool {
-        self.node_at(ip) == Some(self.node)
+        ip.is_loopback() || ip == self.address()
     }
 
     /// The node that gets this node's packets for an address.
@@ -56,7 +74,10 @@ impl IpHost {
         match ip {
             _ if ip.is_loopback() => Some(self.node),
             IpAddr::V4(ip) => {
-                let index = ip.to_bits().checked_sub(address_of(NodeId(0)).to_bits())?;
+                let [first, second, third, fourth] = ip.octets();
+                let second = if second >= MOVED_BYTE_MIN { 0 } else { second };
+                let original = u32::from_be_bytes([first, second, third, fourth]);
+                let index = original.checked_sub(address_of(NodeId(0)).to_bits())?;
                 (index < self.nodes).then_some(NodeId(index))
             }
             IpAddr::V6(_) => None,
@@ -66,13 +87,16 @@ impl IpHost {
     /// The route from a socket that is bound to `local`.
     ///
     /// # Errors
-    /// `NetworkUnreachable` if no node has the address, and `InvalidInput` for a route from a
-    /// loopback address to another node.
+    /// `NetworkUnreachable` if no node has the address, `HostUnreachable` for an old one of this
+    /// node, and `InvalidInput` for a route from a loopback address to another node.
     pub fn route(self, local: SocketAddr, to: SocketAddr) -> Result<Route, ErrorKind> {
         let route = self.complete(local, to);
         let node = self.node_at(route.to.ip()).ok_or(ErrorKind::NetworkUnreachable)?;
         if route.from.is_ipv4() != route.to.is_ipv4() {
             return Err(ErrorKind::NetworkUnreachable);
+        }
+        if node == self.node && !self.owns(route.to.ip()) {
+            return Err(ErrorKind::HostUnreachable);
         }
         if node != self.node && route.from.ip().is_loopback() {
             return Err(ErrorKind::InvalidInput);

@@ -60,6 +60,9 @@ pub const PACKET_BYTES: u64 = 1_448;
 /// (`tcp_fin_timeout`).
 const LINGER: Duration = Duration::from_secs(60);
 
+/// The time in which a router reports that it has no route to a host.
+const UNREACHABLE_DELAY: Duration = Duration::from_millis(1);
+
 /// The states of RFC 9293, without those that follow from the two directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
@@ -150,7 +153,7 @@ pub struct Connection {
     /// When a delayed acknowledgement is due.
     acknowledge_at: Option<LocalTime>,
     retry: Option<Retry>,
-    /// The end of TIME-WAIT, or of an orphan's wait for the peer's FIN.
+    /// The end of TIME-WAIT, of an orphan's wait for the peer's FIN, or of a request without route.
     expires_at: Option<LocalTime>,
     /// When the last segment arrived.
     pub heard_at: LocalTime,
@@ -244,6 +247,13 @@ impl Connection {
         let taken = Self { sender, receiver, ..*self };
         self.forget();
         taken
+    }
+
+    /// Lets a new connection fail soon with `EHOSTUNREACH`. Its request never leaves.
+    pub fn lose_route(&mut self) {
+        assert!(self.phase == Phase::Opening, "only a request gets this error at once");
+        self.must_send = false;
+        self.expires_at = Some(self.heard_at + UNREACHABLE_DELAY);
     }
 
     /// Ends the connection without a segment.

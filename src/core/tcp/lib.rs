@@ -7,6 +7,7 @@
 
 pub mod address;
 pub mod connection;
+pub mod faults;
 pub mod halves;
 pub mod notes;
 pub mod orphan;

@@ -31,7 +31,7 @@ errors! {
     EINTR EINVAL EIO EISCONN EISDIR ELOOP EMFILE EMSGSIZE ENAMETOOLONG ENETUNREACH ENOBUFS ENODATA
     ENODEV ENOENT ENOEXEC ENOMEM ENOPROTOOPT ENOSPC ENOSYS ENOTCONN ENOTDIR ENOTEMPTY ENOTSOCK
     ENOTTY ENXIO EOPNOTSUPP EOVERFLOW EPERM EPIPE EPROTONOSUPPORT EPROTOTYPE ERANGE ESOCKTNOSUPPORT
-    ESPIPE ESRCH ETIMEDOUT EXDEV
+    ESPIPE ESRCH ETIMEDOUT EXDEV EHOSTUNREACH
 }
 
 impl Errno {
@@ -59,6 +59,7 @@ impl From<io::ErrorKind> for Errno {
             io::ErrorKind::BrokenPipe => EPIPE,
             io::ErrorKind::ConnectionRefused => ECONNREFUSED,
             io::ErrorKind::ConnectionReset => ECONNRESET,
+            io::ErrorKind::HostUnreachable => EHOSTUNREACH,
             io::ErrorKind::InvalidInput => EINVAL,
             io::ErrorKind::NetworkUnreachable => ENETUNREACH,
             io::ErrorKind::TimedOut => ETIMEDOUT,

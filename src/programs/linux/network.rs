@@ -31,6 +31,7 @@ use elara_base::node::context::Machine;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
+use elara_tcp::faults::SocketFaults;
 use elara_tcp::notes::SocketNotes;
 use elara_tcp::orphan::OrphanedConnection;
 use elara_tcp::packet::IpPayload;
@@ -59,6 +60,7 @@ pub(crate) type Orphans = Rc<RefCell<Vec<OrphanedConnection>>>;
 #[derive(Debug)]
 pub(crate) struct Network {
     host: IpHost,
+    pub faults: SocketFaults,
     budget: MemoryBudget,
     tcp: Rc<RefCell<Tcp>>,
     udp: Rc<RefCell<Udp>>,
@@ -68,7 +70,7 @@ pub(crate) struct Network {
 
 impl Network {
     pub fn new(identity: &Identity, mut random: Stream, orphans: Orphans) -> Self {
-        let host = IpHost { node: identity.node, nodes: identity.names.len() as u32 };
+        let host = IpHost { node: identity.node, nodes: identity.names.len() as u32, moves: 0 };
 
         let udp = Udp::new(host, identity.hosts(), &mut random);
         let unix = Unix::new(&mut random);
@@ -76,6 +78,7 @@ impl Network {
 
         Self {
             host,
+            faults: SocketFaults::default(),
             budget: MemoryBudget::default(),
             tcp: Rc::new(RefCell::new(tcp)),
             udp: Rc::new(RefCell::new(udp)),

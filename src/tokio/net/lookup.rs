@@ -3,14 +3,18 @@
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 
-use crate::network::resolve;
+use crate::network::resolver::{LookupError, Resolver};
 use crate::process::Process;
+
+/// The message of `std` with glibc for `EAI_AGAIN`.
+const TEMPORARY_FAILURE: &str =
+    "failed to lookup address information: Temporary failure in name resolution";
 
 /// An address, or a name with a port: the same types as for [`tokio::net::ToSocketAddrs`].
 pub trait ToSocketAddrs: tokio::net::ToSocketAddrs {
-    /// Its addresses in a cluster whose hosts have these names.
+    /// Its addresses in a simulated cluster.
     #[doc(hidden)]
-    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>>;
+    fn resolve_with(&self, resolver: &mut Resolver) -> io::Result<Vec<SocketAddr>>;
 }
 
 /// As [`tokio::net::lookup_host`].
@@ -18,7 +22,14 @@ pub async fn lookup_host<T: ToSocketAddrs>(
     host: T,
 ) -> io::Result<impl Iterator<Item = SocketAddr>> {
     let addresses = match Process::current() {
-        Some(process) => host.resolve_among(process.host.config.node_names())?,
+        Some(process) => {
+            let mut resolver = Resolver::new(process);
+            let addresses = host.resolve_with(&mut resolver);
+            if !resolver.delay.is_zero() {
+                tokio::time::sleep(resolver.delay).await;
+            }
+            addresses?
+        }
         None => tokio::net::lookup_host(host).await?.collect(),
     };
     Ok(addresses.into_iter())
@@ -46,7 +57,7 @@ pub(super) fn invalid(problem: &str) -> io::Error {
 macro_rules! plain_addresses {
     ($($address:ty),*) => {$(
         impl ToSocketAddrs for $address {
-            fn resolve_among(&self, _: &[String]) -> io::Result<Vec<SocketAddr>> {
+            fn resolve_with(&self, _: &mut Resolver) -> io::Result<Vec<SocketAddr>> {
                 // These types already hold IP addresses, so `std` only converts them. It never asks
                 // the real resolver.
                 Ok(std::net::ToSocketAddrs::to_socket_addrs(self)?.collect())
@@ -59,23 +70,26 @@ plain_addresses!(SocketAddr, SocketAddrV4, SocketAddrV6, &[SocketAddr]);
 plain_addresses!((IpAddr, u16), (Ipv4Addr, u16), (Ipv6Addr, u16));
 
 impl ToSocketAddrs for (&str, u16) {
-    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>> {
+    fn resolve_with(&self, resolver: &mut Resolver) -> io::Result<Vec<SocketAddr>> {
         let (name, port) = *self;
-        let ip = resolve(name, hosts).ok_or_else(|| {
-            io::Error::other(format!("the simulated network has no host `{name}`"))
+        let ip = resolver.look_up(name).map_err(|error| match error {
+            LookupError::Unknown => {
+                io::Error::other(format!("the simulated network has no host `{name}`"))
+            }
+            LookupError::Temporary => io::Error::other(TEMPORARY_FAILURE),
         })?;
         Ok(vec![SocketAddr::new(ip, port)])
     }
 }
 
 impl ToSocketAddrs for (String, u16) {
-    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>> {
-        (self.0.as_str(), self.1).resolve_among(hosts)
+    fn resolve_with(&self, resolver: &mut Resolver) -> io::Result<Vec<SocketAddr>> {
+        (self.0.as_str(), self.1).resolve_with(resolver)
     }
 }
 
 impl ToSocketAddrs for str {
-    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>> {
+    fn resolve_with(&self, resolver: &mut Resolver) -> io::Result<Vec<SocketAddr>> {
         if let Ok(address) = self.parse() {
             return Ok(vec![address]);
         }
@@ -83,18 +97,18 @@ impl ToSocketAddrs for str {
         let (name, port) =
             self.rsplit_once(':').ok_or_else(|| invalid("invalid socket address"))?;
         let port: u16 = port.parse().map_err(|_| invalid("invalid port value"))?;
-        (name, port).resolve_among(hosts)
+        (name, port).resolve_with(resolver)
     }
 }
 
 impl ToSocketAddrs for String {
-    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>> {
-        self.as_str().resolve_among(hosts)
+    fn resolve_with(&self, resolver: &mut Resolver) -> io::Result<Vec<SocketAddr>> {
+        self.as_str().resolve_with(resolver)
     }
 }
 
 impl<T: ToSocketAddrs + ?Sized> ToSocketAddrs for &T {
-    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>> {
-        (**self).resolve_among(hosts)
+    fn resolve_with(&self, resolver: &mut Resolver) -> io::Result<Vec<SocketAddr>> {
+        (**self).resolve_with(resolver)
     }
 }

@@ -43,7 +43,10 @@ fn a_handler_that_is_not_safe_to_cancel_fails_only_if_the_cluster_states_the_fau
         .iter()
         .map(ToString::to_string)
         .collect::<String>();
-    assert!(not_tested.contains("cancelled handlers: add `.survives(["), "{not_tested}");
+    assert!(
+        not_tested.contains("cancelled handlers") && not_tested.contains("Fault::Cancellation"),
+        "{not_tested}"
+    );
 
     let message = failure_of(|| register(true).survives([Fault::Cancellation]).expect_ok(1..=20));
     for part in ["linearizability", "n1 drops the handler of", " 1 fault (shrunk"] {

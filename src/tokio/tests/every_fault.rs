@@ -11,7 +11,7 @@ use elara::run::RunReport;
 use elara_scenario::fault::FAULTS;
 use elara_tokio::claims::cover;
 use elara_tokio::fs::{self, File};
-use elara_tokio::net::{TcpListener, TcpStream};
+use elara_tokio::net::{TcpListener, TcpStream, lookup_host};
 use elara_tokio::{Cluster, Fault, HostContext, Operation, Result, Value, service};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep};
@@ -53,6 +53,9 @@ fn case(kind: &str, is_traced: bool) -> (&'static str, Outcome) {
         "kill-process" => (r#""n1", "matching": ".""#, Refusal("needs real servers")),
         "pause-process" | "pause-thread" => (r#""n1", "matching": ".", "for": "2s""#, if_traced),
         "reset-connections" => (r#""n1""#, Symptom("connection.reset")),
+        "network-error" => {
+            (r#""n2", "how": "lookup-fails", "for": "1s""#, Symptom("lookup.failed"))
+        }
         "cancel" => (r#""all""#, Symptom("handler.dropped")),
         // The tests of `docs/examples/object-log` have an object store.
         "put-error" => (r#""n1""#, Refusal("needs an async service with a store")),
@@ -85,13 +88,15 @@ async fn probe(host: HostContext) -> Result {
         _ = store("second").await;
     });
     tokio::spawn(watch_machine());
+    tokio::spawn(watch_names());
     if host.index() == 1 {
         tokio::spawn(watch_peer());
     }
 
     let listener = TcpListener::bind("0.0.0.0:7").await?;
     loop {
-        let (mut reader, mut writer) = listener.accept().await?.0.into_split();
+        let Ok((stream, _)) = listener.accept().await else { continue };
+        let (mut reader, mut writer) = stream.into_split();
         tokio::spawn(async move { tokio::io::copy(&mut reader, &mut writer).await });
     }
 }
@@ -133,6 +138,13 @@ async fn watch_machine() {
         let passed = start.elapsed();
         cover_if(passed > 500 * MILLISECOND, "task.stalled");
         cover_if(wall_start.elapsed().is_ok_and(|wall| wall > passed + SECOND), "clock.jumped");
+    }
+}
+
+async fn watch_names() {
+    loop {
+        sleep(250 * MILLISECOND).await;
+        cover_if(lookup_host("n1:7").await.is_err(), "lookup.failed");
     }
 }
 

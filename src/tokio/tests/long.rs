@@ -25,6 +25,8 @@ mod every_fault;
 mod files;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod socket_calls;
+#[cfg(target_os = "linux")]
+mod outages;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod spinning;
 mod statements;

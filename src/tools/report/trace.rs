@@ -10,6 +10,7 @@ use elara_base::history::HistoryEvent;
 use elara_base::node::Reply;
 use elara_base::node::disk::DiskFile;
 use elara_base::node::note::NoteKind;
+use elara_base::primitives::ids::NodeId;
 use elara_base::trace::{CommandEnd, Event, Fact, InterventionResult, Milestone, Stop};
 use elara_base::words::Words;
 use elara_run::report::RunReport;
@@ -159,7 +160,7 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
             ("bytes", number(file.bytes.end - file.bytes.start)),
         ],
         Fact::CommandEnded(end) => command_fields(*end),
-        Fact::Intervened(result) => intervention_fields(*result),
+        Fact::Intervened(result) => intervention_fields(*result, |node| name_of(node.into())),
         Fact::ClockCorrected(step) => vec![("step-ns", json!(step))],
         Fact::Sent { from, to, number, kind, .. } => vec![
             ("from", name_of(*from)),
@@ -249,7 +250,7 @@ fn command_fields(end: CommandEnd) -> Vec<(&'static str, Value)> {
     }
 }
 
-fn intervention_fields(result: InterventionResult) -> Vec<(&'static str, Value)> {
+fn intervention_fields(result: InterventionResult, name_of: impl Fn(NodeId) -> Value) -> Fields {
     let (result, detail) = match result {
         InterventionResult::Killed(process) => ("killed", ("process", json!(process))),
         InterventionResult::Paused(process) => ("paused", ("process", json!(process))),
@@ -259,6 +260,11 @@ fn intervention_fields(result: InterventionResult) -> Vec<(&'static str, Value)>
         }
         InterventionResult::Released(process) => ("released", ("process", json!(process))),
         InterventionResult::Reset(count) => ("reset", ("connections", json!(count))),
+        InterventionResult::ResetBeforeWrite(count) => {
+            ("reset-before-write", ("connections", json!(count)))
+        }
+        InterventionResult::NetworkError { error, peer } => (error.name(), ("peer", name_of(peer))),
+        InterventionResult::NewAddress => return vec![("result", json!("new-address"))],
         InterventionResult::Cancelled { request, .. } => {
             ("cancelled", ("request", json!(request.to_string())))
         }

@@ -359,6 +359,8 @@ fn network() -> BoxedStrategy<NetworkOptions> {
             },
             client_delay: if ordered { change.delay } else { None },
             ordered,
+            // Only async services can have them.
+            new_addresses: false,
             linux_backoff,
             regions,
             fates,

@@ -11,6 +11,7 @@ use crate::node::disk::DiskDriver;
 use crate::node::effects::{Effect, Effects, Outbox, Stop, TimerUpdate};
 use crate::node::incident::Incident;
 use crate::node::intervention::InterventionResult;
+use crate::node::network::NetworkConditions;
 use crate::node::note::{Note, NoteKind};
 use crate::node::script::ScriptOrder;
 use crate::node::tap::{TapInterest, Tapped};
@@ -316,6 +317,7 @@ pub struct Machine<'a> {
     pub(super) version: &'static str,
     /// The fault points that fire now: the id of the active fault, and the name of the point.
     pub(super) fault_points: &'a [(u32, &'static str)],
+    pub(super) network: NetworkConditions<'a>,
 }
 
 /// The parts of a simulated machine that one handler sees.
@@ -356,6 +358,7 @@ impl<'a> Machine<'a> {
             first_start,
             version: INITIAL_VERSION,
             fault_points,
+            network: NetworkConditions::default(),
         }
     }
 
@@ -487,6 +490,7 @@ impl<'a> Machine<'a> {
             first_start: self.first_start,
             version: self.version,
             fault_points: self.fault_points,
+            network: self.network,
         }
     }
 

@@ -4,7 +4,8 @@
 //! answers with an [`InterventionResult`], at once or when a command has ended.
 
 use crate::primitives::fault_kind::FaultKind;
-use crate::primitives::ids::RequestId;
+use crate::primitives::ids::{NodeId, RequestId};
+use crate::primitives::network_error::NetworkError;
 
 /// A fault within a machine that has processes or sockets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,6 +18,8 @@ pub enum Intervention {
     PauseThread(&'static str),
     /// Resets the TCP connections to other machines.
     ResetConnections,
+    /// Resets them just before the n-th write to one of them, from 1, so that this write fails.
+    ResetBeforeWrite(u64),
     /// Runs a command beside the server. It is killed at the end of the fault.
     Execute(&'static str),
     /// Drops the handler of a client's next operation, at its n-th chance from 1. Each `await`
@@ -61,7 +64,7 @@ impl Intervention {
             Self::KillProcess(_) => FaultKind::KillProcess,
             Self::PauseProcess(_) => FaultKind::PauseProcess,
             Self::PauseThread(_) => FaultKind::PauseThread,
-            Self::ResetConnections => FaultKind::ResetConnections,
+            Self::ResetConnections | Self::ResetBeforeWrite(_) => FaultKind::ResetConnections,
             Self::Execute(_) => FaultKind::Execute,
             Self::Cancel(_) => FaultKind::Cancel,
             Self::FailPut(_) => FaultKind::PutError,
@@ -113,6 +116,8 @@ pub enum InterventionResult {
     NoProcess,
     /// This many connections were reset.
     Reset(u64),
+    /// This many connections were reset, just before a write to one of them.
+    ResetBeforeWrite(u64),
     /// The command has ended.
     Executed(CommandEnd),
     /// The handler of a request was dropped.
@@ -124,6 +129,15 @@ pub enum InterventionResult {
     },
     /// A put has got this error.
     PutFailed(PutError),
+    /// A call has got an error of the fault `network-error`, which goes on.
+    NetworkError {
+        /// The error.
+        error: NetworkError,
+        /// The host that the call is about. For `accept`, it is the node itself.
+        peer: NodeId,
+    },
+    /// The node has restarted at a new address.
+    NewAddress,
 }
 
 impl InterventionResult {

@@ -40,6 +40,8 @@ pub enum FaultKind {
     PauseThread,
     /// The TCP connections of a node are reset.
     ResetConnections,
+    /// Look-ups of names, new connections or `accept` get errors.
+    NetworkError,
     /// The handler of a client's operation is dropped at an `await`.
     Cancel,
     /// A put to an object store gets an error, after which the client may send it again.
@@ -88,6 +90,7 @@ impl FaultKind {
             Self::PauseProcess => "pause-process",
             Self::PauseThread => "pause-thread",
             Self::ResetConnections => "reset-connections",
+            Self::NetworkError => "network-error",
             Self::Cancel => "cancel",
             Self::PutError => "put-error",
             Self::Execute => "execute",

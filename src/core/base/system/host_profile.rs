@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use crate::primitives::fault_kind::FaultKind;
+use crate::primitives::network_error::NetworkError;
 
 /// The properties of a kind of host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,6 +166,12 @@ impl HostProfile {
         self.has_tcp || self.has_processes
     }
 
+    /// Whether a node can restart at a new address. elara's kernel has fixed ones.
+    #[must_use]
+    pub const fn can_change_addresses(self) -> bool {
+        self.has_tcp && !self.has_processes
+    }
+
     /// Whether a scheduler can choose the order of messages and timers. With TCP or processes,
     /// these belong to a kernel or a runtime, and not to the protocol.
     #[must_use]
@@ -177,7 +184,7 @@ impl HostProfile {
     #[must_use]
     pub const fn can_have(self, kind: FaultKind) -> bool {
         match kind {
-            FaultKind::ResetConnections => self.may_have_tcp(),
+            FaultKind::ResetConnections | FaultKind::NetworkError => self.may_have_tcp(),
             FaultKind::PauseProcess | FaultKind::PauseThread => self.has_processes,
             // Either may end the main process, and only a supervisor starts that again.
             FaultKind::KillProcess | FaultKind::Execute => self.is_supervised,
@@ -209,6 +216,17 @@ impl HostProfile {
             | FaultKind::Reconfigure
             | FaultKind::Restart
             | FaultKind::Heal => true,
+        }
+    }
+
+    /// Whether such nodes can get this error. elara's kernel has fixed addresses, and a name server
+    /// that answers at once.
+    #[must_use]
+    pub const fn can_have_error(self, error: NetworkError) -> bool {
+        use NetworkError::{AcceptFails, HostUnreachable, LookupFails, LookupSlow, LookupStale};
+        match error {
+            LookupSlow | LookupStale => self.can_change_addresses(),
+            LookupFails | HostUnreachable | AcceptFails => self.may_have_tcp(),
         }
     }
 

@@ -1,25 +1,28 @@
 //! The faults that a user's cluster can state to survive.
 
 use crate::primitives::fault_kind::FaultKind;
+use crate::primitives::network_error::NetworkError;
 use crate::system::{DefaultClients, Description, HostProfile, HostRole, NodeKind, SwarmKind};
 
 /// A kind of fault that a cluster may have to survive.
 ///
 /// Rust nodes get [`Partition`](Self::Partition), [`Link`](Self::Link) and [`Pause`](Self::Pause)
 /// by default, which is the asynchronous model. Async services also get [`Crash`](Self::Crash),
-/// [`PowerFailure`](Self::PowerFailure) and [`SlowDisk`](Self::SlowDisk), and with a store
-/// [`Call`](Self::Call).
+/// [`PowerFailure`](Self::PowerFailure), [`SlowDisk`](Self::SlowDisk) and [`Lookup`](Self::Lookup),
+/// and with a store [`Call`](Self::Call).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fault {
-    /// The network is partitioned for a while, in any shape. TCP connections are also reset.
+    /// The network is partitioned for a while, in any shape. TCP connections are also reset, and
+    /// new ones fail with `EHOSTUNREACH`.
     Partition,
     /// One-way and partial cuts around the nodes that the cluster needs last for ever. Raft needs
     /// pre-vote and check-quorum for that. It takes effect only together with `may_lose`.
     LastingCut,
     /// Links lose, duplicate, delay and reorder messages.
     Link,
-    /// A process is suspended, so its timers are late.
+    /// A process is suspended, so its timers are late. An async service also wakes late, and
+    /// finds several inputs ready at once.
     Pause,
     /// A process dies and restarts. Only its disk survives.
     Crash,
@@ -47,10 +50,19 @@ pub enum Fault {
     /// The handler of a client's operation is dropped at an `await`, as hyper and tonic drop it
     /// when their client has gone. Only async services can get this.
     Cancellation,
+    /// The look-up of another host's name fails, or takes seconds. Only async services can get
+    /// this.
+    Lookup,
+    /// `accept` fails, as it does in a process that has too many open files. Only async services
+    /// can get this.
+    AcceptError,
+    /// A host restarts at a new address, as a container does, and look-ups may give the old one for
+    /// a while. Only async services that are not traced can get this.
+    NewAddress,
 }
 
 /// Each [`Fault`] that a swarm injects, with its kind in a schedule and its plural noun.
-pub const INJECTED: [(Fault, FaultKind, &str); 15] = [
+pub const INJECTED: [(Fault, FaultKind, &str); 18] = [
     (Fault::Partition, FaultKind::Partition, "partitions"),
     (Fault::Link, FaultKind::Link, "bad links"),
     (Fault::Pause, FaultKind::Pause, "pauses"),
@@ -66,6 +78,9 @@ pub const INJECTED: [(Fault, FaultKind, &str); 15] = [
     (Fault::Reconfigure, FaultKind::Reconfigure, "changes of the members"),
     (Fault::Call, FaultKind::DropMessage, "faults of single calls"),
     (Fault::Cancellation, FaultKind::Cancel, "cancelled handlers"),
+    (Fault::Lookup, FaultKind::NetworkError, "failed look-ups"),
+    (Fault::AcceptError, FaultKind::NetworkError, "errors of `accept`"),
+    (Fault::NewAddress, FaultKind::NetworkError, "new addresses"),
 ];
 
 /// The kinds of random faults that a fault stands for on this host.
@@ -74,11 +89,15 @@ pub fn swarm_kinds(fault: Fault, host: HostProfile) -> Vec<SwarmKind> {
     use SwarmKind as Kind;
 
     match fault {
-        Fault::Partition if host.has_tcp => [Kind::PARTITIONS, &[Kind::ResetConnections]].concat(),
+        Fault::Partition if host.has_tcp => {
+            let unreachable = Kind::NetworkError(NetworkError::HostUnreachable);
+            let of_tcp = [Kind::ResetConnections, Kind::ResetBeforeWrite, unreachable];
+            [Kind::PARTITIONS, &of_tcp].concat()
+        }
         Fault::Partition => Kind::PARTITIONS.to_vec(),
         Fault::LastingCut => Vec::new(),
         Fault::Link => vec![Kind::Link, Kind::SlowLink],
-        Fault::Pause if host.has_tcp => vec![Kind::Pause, Kind::Freeze],
+        Fault::Pause if host.has_tcp => vec![Kind::Pause, Kind::Freeze, Kind::LateWake],
         Fault::Pause => vec![Kind::Pause],
         Fault::Crash => vec![Kind::Crash],
         Fault::PowerFailure => Kind::POWER_FAILURES.to_vec(),
@@ -94,6 +113,12 @@ pub fn swarm_kinds(fault: Fault, host: HostProfile) -> Vec<SwarmKind> {
         Fault::Reconfigure => vec![Kind::Reconfigure],
         Fault::Call => vec![Kind::LostCall, Kind::SlowCall, Kind::PutError],
         Fault::Cancellation => vec![Kind::Cancel],
+        Fault::Lookup => {
+            [NetworkError::LookupFails, NetworkError::LookupSlow].map(Kind::NetworkError).to_vec()
+        }
+        Fault::AcceptError => vec![Kind::NetworkError(NetworkError::AcceptFails)],
+        // A seed may then also set `network.new-addresses`.
+        Fault::NewAddress => vec![Kind::NetworkError(NetworkError::LookupStale)],
     }
 }
 
@@ -116,6 +141,8 @@ impl Description {
                 self.host.can_have(FaultKind::Cancel)
                     && self.default_clients != DefaultClients::None
             }
+            Fault::Lookup | Fault::AcceptError => self.host.has_tasks,
+            Fault::NewAddress => self.host.can_change_addresses(),
             _ => true,
         }
     }
@@ -145,6 +172,15 @@ impl Description {
                 async service can be cancelled";
             let fix = "leave `Fault::Cancellation` out of `survives`";
             return Err((problem.to_owned(), fix.to_owned()));
+        }
+
+        let of_sockets = [Fault::Lookup, Fault::AcceptError, Fault::NewAddress];
+        if let Some(fault) = of_sockets.into_iter().find(|fault| self.survives_fault(*fault))
+            && !self.host.has_tasks
+        {
+            let problem =
+                format!("it survives Fault::{fault:?}, but only async services have sockets");
+            return Err((problem, format!("leave `Fault::{fault:?}` out of `survives`")));
         }
 
         let may_stop = |(kind, size): (&NodeKind, &usize)| {

@@ -1,5 +1,6 @@
 //! The kinds of faults from which a swarm draws.
 
+use crate::primitives::network_error::NetworkError;
 use crate::system::HostProfile;
 
 /// A kind of random fault. The table `KINDS` of the nemesis has the name, the weight and the
@@ -53,6 +54,9 @@ pub enum SwarmKind {
     ClockStep,
     ClockDrift,
     ClockBound,
+    NetworkError(NetworkError),
+    ResetBeforeWrite,
+    LateWake,
     Point,
     /// A stated fault with this index: `administer`, `execute`, or another.
     Administer(usize),

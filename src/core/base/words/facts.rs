@@ -7,6 +7,7 @@ use crate::node::disk::{DiskAction, DiskError};
 use crate::node::incident::{Incident, IncidentKind};
 use crate::node::intervention::PutError;
 use crate::node::note::{CallStage, Note, NoteKind, SocketUse};
+use crate::primitives::network_error::NetworkError;
 use crate::trace::{
     CommandEnd, DamageKind, DamagedFile, Endpoint, Event, Fact, HELLO, InterventionResult, LinkSet,
     LossReason, Milestone, Stop,
@@ -189,6 +190,24 @@ impl Words<'_> {
             InterventionResult::NoProcess => "has no such process".into(),
             InterventionResult::Reset(0) => "has no connection to reset".into(),
             InterventionResult::Reset(count) => format!("loses {}", count_of(count, "connection")),
+            InterventionResult::ResetBeforeWrite(count) => {
+                format!("loses {} just before a write", count_of(count, "connection"))
+            }
+            InterventionResult::NewAddress => "restarts at a new address".into(),
+            InterventionResult::NetworkError { error, peer } => {
+                let peer = self.node(peer);
+                match error {
+                    NetworkError::LookupFails => format!("fails to look up {peer}"),
+                    NetworkError::LookupSlow => format!("begins a slow look-up of {peer}"),
+                    NetworkError::LookupStale => {
+                        format!("looks up {peer}, and gets its old address")
+                    }
+                    NetworkError::HostUnreachable => {
+                        format!("has no route to {peer}: `connect` gets `EHOSTUNREACH`")
+                    }
+                    NetworkError::AcceptFails => "gets `EMFILE` from `accept`".into(),
+                }
+            }
             InterventionResult::Executed(end) => command_clause(end),
             InterventionResult::Cancelled { request, .. } => {
                 format!("drops the handler of {} at an `await`", self.request(request))

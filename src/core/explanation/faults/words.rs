@@ -10,7 +10,8 @@ use elara_base::words::{format_duration, join_list};
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
     ClockFault, ConcreteFault, DiskFault, Intervention, LinkChange, LinkFault, MachineFault,
-    MessageFault, Partition, PartitionMode, PartitionShape, PowerFailure, Target, Upgrade,
+    MessageFault, NetworkError, Partition, PartitionMode, PartitionShape, PowerFailure, Target,
+    Upgrade,
 };
 use elara_simulation::world::nemesis::swarm::ANY_PROCESS;
 
@@ -154,6 +155,20 @@ fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -
         MachineFault::Kernel(Intervention::Cancel(0)) => {
             format!("a cancellation is aimed at the newest handler of {names}")
         }
+        MachineFault::Kernel(Intervention::ResetBeforeWrite(_)) => {
+            format!("a reset is aimed at the next writes of {names}")
+        }
+        MachineFault::Network(error) => match error {
+            NetworkError::LookupFails => format!("the look-ups of {names} fail{lasts}"),
+            NetworkError::LookupSlow => format!("the look-ups of {names} are slow{lasts}"),
+            NetworkError::LookupStale => {
+                format!("the look-ups of {names} give old addresses{lasts}")
+            }
+            NetworkError::HostUnreachable => {
+                format!("the new connections of {names} have no route{lasts}")
+            }
+            NetworkError::AcceptFails => format!("`accept` fails on {each}{lasts}"),
+        },
         MachineFault::Kernel(Intervention::Cancel(_)) => {
             format!("a cancellation is aimed at the next handlers of {names}")
         }

@@ -11,10 +11,10 @@ use elara_base::node::disk::DiskAction;
 use elara_base::node::intervention::PutError;
 use elara_base::trace::calls::TracedCall;
 use elara_base::trace::index::TracedOperation;
-use elara_base::trace::{Event, Fact, FaultKind, Interest, InterventionResult, Stop};
+use elara_base::trace::{Event, Fact, Interest, InterventionResult, Stop};
 use elara_base::words::losses::shown_path;
 use elara_simulation::outcome::{FaultOrigin, FaultSpan};
-use elara_simulation::world::fault::{FaultClass, FaultRole, ProcessEffect};
+use elara_simulation::world::fault::{ConcreteFault, FaultClass, FaultRole, ProcessEffect};
 
 use crate::Relevance::{Context, Essential, Linked, Nearby};
 use crate::faults::{is_repeat, why_no_effect};
@@ -128,6 +128,7 @@ impl<'a> Selection<'a> {
             self.pick([began], Essential);
             let later = &events[events.partition_point(|event| event.number <= began.number)..];
             self.pick_disk_effects(began, span, later);
+            self.pick_new_addresses(span, later);
 
             if is_reduced || is_unexplained {
                 let is_near = rank < NEAREST_FAULTS;
@@ -151,7 +152,7 @@ impl<'a> Selection<'a> {
         if !span.fault.is_aimed() {
             return false;
         }
-        if matches!(span.fault.kind(), FaultKind::Cancel | FaultKind::PutError) {
+        if matches!(span.fault, ConcreteFault::Machine { .. }) {
             self.pick_results(began);
             return true;
         }
@@ -167,15 +168,31 @@ impl<'a> Selection<'a> {
         call.is_some()
     }
 
-    /// Picks the handlers that a fault has dropped since it `began`, or the puts that it has
-    /// failed: one on each of its nodes.
+    /// Picks the restarts at a new address with which a fault has ended.
+    fn pick_new_addresses(&mut self, span: &FaultSpan, later: &[&'a Event]) {
+        if span.fault.traits().process != ProcessEffect::Stopped {
+            return;
+        }
+        for &node in &span.nodes {
+            let moved = later.iter().copied().find(|event| {
+                event.node == Some(node)
+                    && event.fact == Fact::Intervened(InterventionResult::NewAddress)
+            });
+            self.pick(moved, Essential);
+        }
+    }
+
+    /// Picks the handlers that a fault has dropped since it `began`, or the calls that it has
+    /// failed: the last one on each of its nodes.
     fn pick_results(&mut self, began: &Event) {
         let index = self.index;
-        for event in index.before(self.last.saturating_add(1)) {
+        let mut nodes = Vec::new();
+        for event in index.before(self.last.saturating_add(1)).iter().rev() {
             let Fact::Intervened(result) = event.fact else { continue };
-            if event.cause != began.number {
+            if event.cause != began.number || nodes.contains(&event.node) {
                 continue;
             }
+            nodes.push(event.node);
 
             self.pick([event], Essential);
             match result {

@@ -11,8 +11,8 @@ use elara_base::system::{OptionKind, OptionValue};
 use elara_scenario::Scenario;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::fault::{
-    ClockFault, ConcreteFault, DiskFault, LinkChange, MachineFault, PartitionMode, PartitionShape,
-    ScheduledFault, Target,
+    ClockFault, ConcreteFault, DiskFault, Intervention, LinkChange, MachineFault, PartitionMode,
+    PartitionShape, ScheduledFault, Target,
 };
 use elara_simulation::world::options::{ClockOptions, CpuOptions, DiskOptions};
 
@@ -64,6 +64,7 @@ pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
 
     let mut edits = vec![
         edit(|scenario| scenario.network.regions.clear()),
+        edit(|scenario| scenario.network.new_addresses = false),
         edit(|scenario| scenario.network.link.bandwidth = None),
         edit(|scenario| scenario.network.link.queue_bytes = None),
         edit(|scenario| {
@@ -302,13 +303,14 @@ const fn length_of(scheduled: &mut ScheduledFault) -> &mut Option<Duration> {
 
 /// Edits that remove a fault's properties one by one, or make them constant.
 fn property_edits(index: usize) -> Vec<ScenarioEdit> {
-    let changes: [fn(&mut ConcreteFault); 6] = [
+    let changes: [fn(&mut ConcreteFault); 7] = [
         never_restart,
         restart_after_constant_time,
         single_power_failure,
         remove_wait_for_unsynced_data,
         keep_main_effect,
         plain_partition,
+        plain_reset,
     ];
 
     let mut edits: Vec<ScenarioEdit> = Vec::new();
@@ -377,6 +379,17 @@ fn plain_partition(fault: &mut ConcreteFault) {
         partition.mode = PartitionMode::Cut;
         partition.flapping = None;
         partition.keeps_in_flight = false;
+    }
+}
+
+/// Makes a reset happen when it is due, without waiting for a write.
+const fn plain_reset(fault: &mut ConcreteFault) {
+    if let ConcreteFault::Machine {
+        effect: MachineFault::Kernel(reset @ Intervention::ResetBeforeWrite(_)),
+        ..
+    } = fault
+    {
+        *reset = Intervention::ResetConnections;
     }
 }
 

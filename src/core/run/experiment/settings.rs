@@ -1,9 +1,10 @@
 //! The switches, choices and limits of a user's cluster. Each seed draws those that a scenario does
 //! not state, with or without a swarm. A swarm also draws the backoff of a service's TCP.
 
-use elara_base::system::{OptionKind, OptionSchema, OptionValue};
+use elara_base::system::{OptionKind, OptionSchema, OptionValue, SwarmKind};
 use elara_scenario::Scenario;
-use elara_simulation::world::nemesis::swarm::stream_of;
+use elara_simulation::world::fault::NetworkError;
+use elara_simulation::world::nemesis::swarm::{AllowedFaults, stream_of};
 
 use crate::experiment::size::lower_limits_where;
 
@@ -46,6 +47,20 @@ pub(super) fn draw_backoff(scenario: &mut Scenario, seed: u64) -> Option<String>
         scenario.network.linux_backoff = Some(true);
         "TCP backs off as on Linux".to_owned()
     })
+}
+
+/// Lets the nodes of half of the seeds restart at new addresses, if the swarm may give them old
+/// ones. Returns a phrase if it does.
+pub(super) fn draw_new_addresses(
+    scenario: &mut Scenario,
+    allowed: &AllowedFaults,
+    seed: u64,
+) -> Option<String> {
+    let is_drawn = allowed.has(SwarmKind::NetworkError(NetworkError::LookupStale))
+        && !scenario.is_fixed("network.new-addresses")
+        && stream_of(seed, "new addresses").one_in(2);
+    scenario.network.new_addresses |= is_drawn;
+    is_drawn.then(|| "new addresses".to_owned())
 }
 
 /// Lowers the limits that the scenario does not state, in a run whose size is not drawn. Returns a

@@ -3,7 +3,7 @@
 
 use elara_base::primitives::random::Probability;
 use elara_base::system::survived::{Fault, INJECTED, swarm_kinds};
-use elara_base::system::{DefaultClients, OptionKind, SessionSupport, SwarmKind};
+use elara_base::system::{DefaultClients, HostProfile, OptionKind, SessionSupport, SwarmKind};
 use elara_base::trace::FaultKind;
 use elara_scenario::expectations::Checks;
 use elara_scenario::{Scenario, path_covers};
@@ -18,7 +18,7 @@ const LOST_NODES: Part = Part::Search(Search::LostNodes);
 const LASTING_CUTS: Part = Part::Search(Search::LastingCuts);
 
 /// The faults that most clusters should survive.
-const COMMON: [Fault; 9] = [
+const COMMON: [Fault; 12] = [
     Fault::Partition,
     Fault::Link,
     Fault::Pause,
@@ -28,6 +28,9 @@ const COMMON: [Fault; 9] = [
     Fault::DiskError,
     Fault::Call,
     Fault::Cancellation,
+    Fault::Lookup,
+    Fault::AcceptError,
+    Fault::NewAddress,
 ];
 
 /// The parts of a user's cluster that no run of this scenario tests.
@@ -46,7 +49,15 @@ pub fn not_tested(scenario: &Scenario) -> Vec<Omission> {
     omissions.extend(unjudged_answers(scenario));
     omissions.extend(missing_changes(scenario));
     omissions.extend(undamaged_messages(scenario));
+    omissions.extend(limits_of_kernel(scenario));
     omissions
+}
+
+/// The faults that an async service can have in process, but not on elara's kernel.
+fn limits_of_kernel(scenario: &Scenario) -> Option<Omission> {
+    let host = scenario.host();
+    let parts = [Part::SlowLookups, Part::Fault(Fault::NewAddress)];
+    Omission::of(parts, Reason::Traced).filter(|_| host.has_tasks && !host.can_change_addresses())
 }
 
 /// The corruption that a scenario states for the messages of Rust nodes, which are values.
@@ -152,7 +163,10 @@ fn drawn_only_by_swarms(scenario: &Scenario) -> Option<Omission> {
 
     let mut parts = Vec::new();
     for (fault, kind, _) in INJECTED {
-        let is_stated = faults.iter().any(|stated| is_instance(stated, fault, kind));
+        let is_stated = match fault {
+            Fault::NewAddress => scenario.network.new_addresses,
+            _ => faults.iter().any(|stated| is_instance(stated, fault, kind)),
+        };
         if system.survives_fault(fault) && system.is_exposed_to(fault) && !is_stated {
             parts.push(Part::Fault(fault));
         }
@@ -178,6 +192,11 @@ fn drawn_only_by_swarms(scenario: &Scenario) -> Option<Omission> {
 fn is_instance(stated: &ConcreteFault, fault: Fault, kind: FaultKind) -> bool {
     if fault == Fault::Call {
         return matches!(stated, ConcreteFault::Message(_)) || stated.kind() == FaultKind::PutError;
+    }
+    if let ConcreteFault::Machine { effect: MachineFault::Network(error), .. } = stated {
+        return kind == FaultKind::NetworkError
+            && swarm_kinds(fault, HostProfile::ASYNC_SERVICES)
+                .contains(&SwarmKind::NetworkError(*error));
     }
     let ConcreteFault::Machine { effect: MachineFault::Disk(disk), .. } = stated else {
         return stated.kind() == kind;

@@ -178,12 +178,16 @@ fn why_no_effect(index: u32, scenario: &Scenario, overview: &Overview) -> &'stat
                     "no process had such a command line, or it wrote and sent too little meanwhile"
                 }
                 Intervention::ResetConnections => "no connection was open",
+                Intervention::ResetBeforeWrite(_) => "the node wrote too seldom to another one",
                 Intervention::Cancel(_) => "no handler waited often enough",
                 Intervention::FailPut(_) => "no `ObjectStore` got a put that can have this error",
                 Intervention::Execute(_) => {
                     "its command failed or never started; `--logs DIR` keeps its output"
                 }
             }
+        }
+        ConcreteFault::Machine { effect: MachineFault::Network(_), .. } if has_begun => {
+            "no call that can have this error was made meanwhile"
         }
         _ if fault.needs_administrator() => {
             "too many earlier changes were still unanswered, or no node matched"

@@ -306,11 +306,15 @@ unsafe fn look_up(
     let ip = match host {
         Some(host) => posix.getaddrinfo(&host),
         None if hints.is_some_and(|hints| hints.ai_flags & libc::AI_PASSIVE != 0) => {
-            Some(Ipv4Addr::UNSPECIFIED.into())
+            Ok(Ipv4Addr::UNSPECIFIED.into())
         }
-        None => Some(Ipv4Addr::LOCALHOST.into()),
+        None => Ok(Ipv4Addr::LOCALHOST.into()),
     };
-    let Some(ip) = ip else { return libc::EAI_NONAME };
+    let ip = match ip {
+        Ok(ip) => ip,
+        Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => return libc::EAI_AGAIN,
+        Err(_) => return libc::EAI_NONAME,
+    };
     let Ok(port) = service.map_or(Ok(0), |port| port.parse()) else { return libc::EAI_SERVICE };
 
     let (bytes, length) = encode(SocketAddr::new(ip, port));

@@ -10,8 +10,8 @@ use elara_base::system::Description;
 use elara_base::system::survived::Fault;
 use elara_simulation::world::cluster::Topology;
 use elara_simulation::world::fault::{
-    ClockFault, DiskFault, Intervention, LinkChange, LinkFault, Loss, MessageFault, PutError,
-    Target,
+    ClockFault, DiskFault, Intervention, LinkChange, LinkFault, Loss, MessageFault, NetworkError,
+    PutError, Target,
 };
 use serde_json::{Value, json};
 
@@ -234,8 +234,16 @@ pub fn intervention_keys(
                 .synonyms(&["process", "name", "pattern"])
                 .required(pattern, EXPRESSION);
         }
-        Intervention::ResetConnections => {
+        Intervention::ResetConnections | Intervention::ResetBeforeWrite(_) => {
             keys.key(name, "the nodes whose connections are reset").required(target, TARGET);
+            let mut write = match *intervention {
+                Intervention::ResetBeforeWrite(nth) => Some(nth),
+                _ => None,
+            };
+            keys.key("before-write", "wait until the node begins its n-th write to one of them")
+                .optional(&mut write, ORDINAL);
+            *intervention =
+                write.map_or(Intervention::ResetConnections, Intervention::ResetBeforeWrite);
         }
         Intervention::Cancel(nth) => {
             keys.key(name, "the nodes, on each of which one handler is dropped")
@@ -281,6 +289,38 @@ impl Named for PutError {
     ];
 }
 
+pub fn network_error_keys(target: &mut Target, error: &mut NetworkError, keys: &mut Keys<'_>) {
+    keys.key(FaultKind::NetworkError.name(), "the nodes whose calls get the error")
+        .required(target, TARGET);
+    keys.key("how", "the error").required(error, word());
+    keys.check(|json, context| check_network_error(json, *error, context));
+}
+
+impl Named for NetworkError {
+    const TYPE_NAME: &'static str = "network error";
+    const NAMES: &'static [(&'static str, Self)] = &[
+        (Self::LookupFails.name(), Self::LookupFails),
+        (Self::LookupSlow.name(), Self::LookupSlow),
+        (Self::LookupStale.name(), Self::LookupStale),
+        (Self::HostUnreachable.name(), Self::HostUnreachable),
+        (Self::AcceptFails.name(), Self::AcceptFails),
+    ];
+}
+
+/// Rejects a network error that the scenario's kind of nodes cannot have.
+pub fn check_network_error(json: &Json, error: NetworkError, context: &Context<'_>) -> Decoded<()> {
+    let host = context.system().host;
+    if host.can_have_error(error) {
+        Ok(())
+    } else if host.may_have_tcp() {
+        let problem = format!("`{}` needs an async service that is not traced", error.name());
+        Err(Problem::at(json, problem).hint("use `lookup-fails`"))
+    } else {
+        let problem = "`network-error` needs nodes with TCP connections";
+        Err(Problem::at(json, problem).hint("use `partition`"))
+    }
+}
+
 /// Rejects a fault of processes or TCP connections if the scenario's kind of nodes does not support
 /// it. The hint names a similar fault, such as `crash` for `kill-process`.
 pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>) -> Decoded<()> {
@@ -297,7 +337,9 @@ pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>
     }
 
     let (needed, other) = match intervention {
-        Intervention::ResetConnections => ("nodes with TCP connections", "partition"),
+        Intervention::ResetConnections | Intervention::ResetBeforeWrite(_) => {
+            ("nodes with TCP connections", "partition")
+        }
         Intervention::PauseProcess(_) | Intervention::PauseThread(_) => ("real processes", "pause"),
         Intervention::KillProcess(_) => ("real servers", "crash"),
         Intervention::Execute(_) => ("real servers", "damage"),

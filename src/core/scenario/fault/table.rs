@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use elara_simulation::world::fault::{
     ClockFault, ConcreteFault, DEFAULT_GRACE, DamageKind, DiskFault, FileDamage, Intervention,
-    LinkChange, LinkFault, MachineFault, MessageFault, Partition, PartitionMode, PartitionShape,
-    PowerFailure, PutError, Target, Upgrade,
+    LinkChange, LinkFault, MachineFault, MessageFault, NetworkError, Partition, PartitionMode,
+    PartitionShape, PowerFailure, PutError, Target, Upgrade,
 };
 
 use crate::fault::FaultSpec;
 
 /// All kinds of faults. The first match wins, so `restart` must come after the faults that have a
 /// `restart` key.
-pub const FAULTS: [FaultSpec; 29] = [
+pub const FAULTS: [FaultSpec; 30] = [
     FaultSpec {
         name: "partition",
         synonyms: &[
@@ -220,6 +220,14 @@ pub const FAULTS: [FaultSpec; 29] = [
         example: r#"{ "at": "7s", "reset-connections": "any" }"#,
         has_duration: false,
         default_fault: || MachineFault::Kernel(Intervention::ResetConnections).on(Target::All),
+    },
+    FaultSpec {
+        name: "network-error",
+        synonyms: &["dns", "dns-error", "no-route", "unreachable", "socket-error"],
+        about: "A node's look-ups of names, its new connections or its `accept` get errors.",
+        example: r#"{ "at": "7s", "network-error": "any", "how": "lookup-fails", "for": "3s" }"#,
+        has_duration: true,
+        default_fault: || MachineFault::Network(NetworkError::LookupFails).on(Target::All),
     },
     FaultSpec {
         name: "cancel",

@@ -68,7 +68,10 @@ impl Simulation {
             | InterventionResult::Reset(1..) => {
                 self.faults.took_effect.insert(fault.index, true);
             }
-            InterventionResult::Cancelled { .. } | InterventionResult::PutFailed(_) => {
+            InterventionResult::Cancelled { .. }
+            | InterventionResult::PutFailed(_)
+            | InterventionResult::ResetBeforeWrite(_)
+            | InterventionResult::NetworkError { .. } => {
                 self.faults.took_effect.insert(fault.index, true);
                 self.faults.spans[fault_id as usize].unaffected.retain(|other| *other != node);
             }
@@ -76,8 +79,9 @@ impl Simulation {
         }
 
         self.record(cause, Some(node), Fact::Intervened(result));
-        // A pause lasts until the fault ends. Any other result means that the fault is over here.
-        if !result.is_pause() {
+        // A pause and a network error last until the fault ends. Any other result means that the
+        // fault is over here.
+        if !result.is_pause() && !matches!(result, InterventionResult::NetworkError { .. }) {
             self.end_intervention_on(node, fault_id);
         }
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use elara_base::node::host::Input;
-use elara_base::node::intervention::InterventionOrder;
+use elara_base::node::intervention::{InterventionOrder, InterventionResult};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::Instant;
@@ -48,6 +48,7 @@ impl Simulation {
                     machine.begin_slowdown(fault_id, *handler_time);
                 }
                 MachineFault::Point(name) => machine.fault_points.push((fault_id, name)),
+                MachineFault::Network(error) => machine.network_errors.push((fault_id, *error)),
                 MachineFault::Disk(effect) => {
                     machine.disk.begin_fault(fault_id, stream_id, *effect, stalls_until);
                     if effect.breaks_durability() {
@@ -94,12 +95,22 @@ impl Simulation {
                 MachineFault::Point(_) => {
                     machine.fault_points.retain(|&(fault, _)| fault != fault_id);
                 }
+                MachineFault::Network(_) => {
+                    machine.network_errors.retain(|&(fault, _)| fault != fault_id);
+                }
                 MachineFault::Disk(_) => machine.disk.end_fault(fault_id),
                 MachineFault::Clock(_) => {
                     self.change_clock(node, |clocks, at| clocks.end_fault(fault_id, node, at));
                 }
             }
         }
+    }
+
+    /// Gives a node that has restarted in the trace event `cause` its next address.
+    pub(crate) fn give_new_address(&mut self, node: NodeId, cause: u64) {
+        self.faults.moves.resize(self.machines.len(), 0);
+        self.faults.moves[node.index()] += 1;
+        self.record(cause, Some(node), Fact::Intervened(InterventionResult::NewAddress));
     }
 
     /// Corrects the wall clocks that faults have moved, as NTP does.

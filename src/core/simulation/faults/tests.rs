@@ -26,12 +26,12 @@ use crate::Simulation;
 use crate::faults::{FaultId, FaultState};
 use crate::options::SimulationOptions;
 use crate::world::cluster::{KindTolerance, Topology};
-use crate::world::fault::PutError;
 use crate::world::fault::{
     ClockFault, ConcreteFault, DamageKind, DiskFault, FaultEnd, FileDamage, Intervention,
     LinkChange, LinkFault, MachineFault, MessageFault, Partition, PartitionMode, PartitionShape,
     PowerFailure, ProcessEffect, ScheduledFault, Target, Trigger, Upgrade,
 };
+use crate::world::fault::{NetworkError, PutError};
 use crate::world::nemesis::HealScope;
 use crate::world::network::{ArrivalOutcome, Envelope, Frame, Network, SendOutcome};
 
@@ -41,7 +41,7 @@ const NODES: u32 = 5;
 const STEP: Duration = Duration::from_millis(50);
 
 /// All kinds but `administer`, which needs real servers.
-const KINDS: [FaultKind; 27] = [
+const KINDS: [FaultKind; 28] = [
     FaultKind::Partition,
     FaultKind::Link,
     FaultKind::DropMessage,
@@ -59,6 +59,7 @@ const KINDS: [FaultKind; 27] = [
     FaultKind::PauseProcess,
     FaultKind::PauseThread,
     FaultKind::ResetConnections,
+    FaultKind::NetworkError,
     FaultKind::Cancel,
     FaultKind::PutError,
     FaultKind::Execute,
@@ -70,6 +71,9 @@ const KINDS: [FaultKind; 27] = [
     FaultKind::Restart,
     FaultKind::Heal,
 ];
+
+const RESETS: [Intervention; 2] =
+    [Intervention::ResetConnections, Intervention::ResetBeforeWrite(1)];
 
 /// Writes and talks regularly, answers orders as a kernel would, and gives up at a disk error.
 struct BusyNode;
@@ -115,6 +119,7 @@ impl KernelHooks<Self> for BusyNode {
                 InterventionResult::Paused(name)
             }
             Intervention::ResetConnections => InterventionResult::Reset(1),
+            Intervention::ResetBeforeWrite(_) => InterventionResult::ResetBeforeWrite(1),
             Intervention::Cancel(nth) => InterventionResult::Cancelled {
                 request: RequestId { session: 1, sequence: 1 },
                 nth,
@@ -205,7 +210,8 @@ fn fault_of(
         FaultKind::KillProcess => kernel(Intervention::KillProcess("worker")),
         FaultKind::PauseProcess => kernel(Intervention::PauseProcess("worker")),
         FaultKind::PauseThread => kernel(Intervention::PauseThread("worker")),
-        FaultKind::ResetConnections => kernel(Intervention::ResetConnections),
+        FaultKind::ResetConnections => kernel(RESETS[variant % 2]),
+        FaultKind::NetworkError => MachineFault::Network(NetworkError::LookupFails).on(target),
         FaultKind::Cancel => kernel(Intervention::Cancel(1)),
         FaultKind::PutError => kernel(Intervention::FailPut(PutError::ServerError)),
         FaultKind::Execute => kernel(Intervention::Execute("true")),

@@ -14,6 +14,7 @@ pub use elara_base::node::intervention::{Intervention, PutError};
 pub use elara_base::node::unsynced::Loss;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
+pub use elara_base::primitives::network_error::NetworkError;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 pub use elara_base::trace::{DamageKind, FaultKind};
@@ -208,9 +209,12 @@ impl ConcreteFault {
             self,
             Self::Message(_)
                 | Self::Machine {
-                    effect: MachineFault::Kernel(
-                        Intervention::Cancel(_) | Intervention::FailPut(_)
-                    ),
+                    effect: MachineFault::Network(_)
+                        | MachineFault::Kernel(
+                            Intervention::Cancel(_)
+                                | Intervention::FailPut(_)
+                                | Intervention::ResetBeforeWrite(_)
+                        ),
                     ..
                 }
         )
@@ -276,6 +280,8 @@ pub enum MachineFault {
     /// The fault point of this name fires: see
     /// [`Machine::fault_point`](elara_base::node::context::Machine::fault_point).
     Point(&'static str),
+    /// Look-ups of names, new connections or `accept` get this error.
+    Network(NetworkError),
     /// The disk misbehaves.
     Disk(DiskFault),
     /// The clock misbehaves.
@@ -296,6 +302,7 @@ impl MachineFault {
             Self::Kernel(intervention) => intervention.kind(),
             Self::SlowCpu(_) => FaultKind::SlowCpu,
             Self::Point(_) => FaultKind::FaultPoint,
+            Self::Network(_) => FaultKind::NetworkError,
             Self::Disk(_) => FaultKind::Disk,
             Self::Clock(_) => FaultKind::Clock,
         }

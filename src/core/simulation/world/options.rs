@@ -20,6 +20,8 @@ pub struct NetworkOptions {
     pub regions: Vec<RegionLink>,
     /// The delay between clients and nodes, in both directions; `None`: as on the other links.
     pub client_delay: Option<Distribution>,
+    /// Whether each restart gives its node a new address. The old one then answers nothing.
+    pub new_addresses: bool,
     /// Whether nodes communicate over connections, as with TCP. Then the messages from one node to
     /// another arrive in order and once. A message that would be lost or damaged is retransmitted,
     /// which takes [`RETRANSMISSION`](crate::world::network::RETRANSMISSION). Only a cut or a

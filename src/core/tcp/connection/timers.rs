@@ -82,7 +82,7 @@ impl Connection {
     pub fn on_timeout(&mut self, now: LocalTime) {
         let is_due = |at: Option<LocalTime>| at.is_some_and(|at| at <= now);
         if is_due(self.expires_at) {
-            return self.end(None);
+            return self.end((self.phase == Phase::Opening).then_some(ErrorKind::HostUnreachable));
         }
         if is_due(self.gives_up_at()) {
             return self.end(Some(ErrorKind::TimedOut));

@@ -85,6 +85,11 @@ impl Kernel {
         self.network.reset_connections()
     }
 
+    /// The faults that wait for a call of a socket.
+    pub const fn socket_faults(&mut self) -> &mut elara_tcp::faults::SocketFaults {
+        &mut self.network.faults
+    }
+
     /// Starts a command without input. Of `launch`, only `arguments`, `plain_words` and
     /// `environment` count.
     ///

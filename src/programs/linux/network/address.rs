@@ -98,7 +98,7 @@ mod tests {
 
     use super::*;
 
-    const SECOND_OF_THREE: IpHost = IpHost { node: NodeId(1), nodes: 3 };
+    const SECOND_OF_THREE: IpHost = IpHost { node: NodeId(1), nodes: 3, moves: 0 };
 
     fn source(local: &str, to: &str) -> Result<String> {
         let route = SECOND_OF_THREE.route(local.parse().unwrap(), to.parse().unwrap())?;

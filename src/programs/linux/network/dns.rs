@@ -8,10 +8,31 @@ use super::address::address_of;
 
 pub(super) const PORT: u16 = 53;
 
+const HEADER: usize = 12;
+
+fn first_label(query: &[u8]) -> Option<&[u8]> {
+    let length = usize::from(*query.get(HEADER)?);
+    query.get(HEADER + 1..HEADER + 1 + length)
+}
+
+/// The first node that has the name in a query.
+pub(super) fn subject(query: &[u8], names: &[(NodeId, String)]) -> Option<NodeId> {
+    let host = first_label(query)?;
+    names.iter().find(|(_, name)| name.as_bytes().eq_ignore_ascii_case(host)).map(|(node, _)| *node)
+}
+
+/// The answer of a name server that has failed.
+pub(super) fn failure(query: &[u8]) -> Option<Vec<u8>> {
+    const SERVER_FAILURE: u8 = 2;
+
+    let mut answer = answer(query, &[])?;
+    answer[3] = 0x80 | SERVER_FAILURE;
+    Some(answer)
+}
+
 /// Answers a query for an address. `names` are those of the nodes; the name in the query may have a
 /// domain.
 pub(super) fn answer(query: &[u8], names: &[(NodeId, String)]) -> Option<Vec<u8>> {
-    const HEADER: usize = 12;
     const TYPE_A: u16 = 1;
     const NO_SUCH_NAME: u8 = 3;
     const MESSAGE_MAX: usize = 512;
@@ -19,8 +40,7 @@ pub(super) fn answer(query: &[u8], names: &[(NodeId, String)]) -> Option<Vec<u8>
 
     // The question is a name, a type and a class. The name is a list of labels, each after its
     // length, and ends with a zero. Only the first label counts, so any domain matches.
-    let label_length = usize::from(*query.get(HEADER)?);
-    let host = query.get(HEADER + 1..HEADER + 1 + label_length)?;
+    let host = first_label(query)?;
     let mut name_end = HEADER;
     while *query.get(name_end)? != 0 {
         name_end += 1 + usize::from(query[name_end]);

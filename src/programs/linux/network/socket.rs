@@ -18,7 +18,7 @@ use crate::buffers::Buffers;
 use crate::call::{Call, OnSignal};
 use crate::descriptors::{Events, File, Queues, Status, Transfer};
 use crate::errno::{BLOCKED, EAGAIN, EALREADY, EINPROGRESS, EINVAL, ENOPROTOOPT, EOPNOTSUPP};
-use crate::errno::{EPIPE, Errno, Result, ensure};
+use crate::errno::{EMFILE, EPIPE, Errno, Result, ensure};
 use crate::memory::Pointer;
 
 /// `net.core.somaxconn`
@@ -118,6 +118,13 @@ impl Socket {
     }
 
     pub fn accept(&self, call: &mut Call<'_>, flags: i32) -> Result<(Box<dyn Protocol>, Vec<u8>)> {
+        let has_connection = self.protocol.common().kind.protocol == libc::IPPROTO_TCP
+            && self.protocol.is_listening()
+            && self.protocol.events() & libc::POLLIN != 0;
+        if has_connection && call.kernel.network.faults.fails_accept(&mut call.machine) {
+            return Err(EMFILE);
+        }
+
         match self.protocol.accept() {
             Err(EAGAIN) => Err(self.wait(call, SO_RCVTIMEO, flags)),
             result => result,

@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use elara_base::node::context::Machine;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::network_error::NetworkError;
 use elara_base::primitives::random::Stream;
 use elara_tcp::packet::{Datagram, IpPayload, Packet};
 use nix::libc;
@@ -125,11 +127,16 @@ impl Udp {
     }
 
     /// Passes a datagram to the built-in name server, to a socket of this node, or to the network.
-    fn send(&mut self, datagram: Datagram) {
+    fn send(&mut self, datagram: Datagram, machine: &mut Machine<'_>) {
         let Datagram { route, header, .. } = datagram;
         if route.to.port() == dns::PORT {
             self.capture(|| IpPayload::Datagram(Box::new(datagram.clone())));
-            if let Some(bytes) = dns::answer(&datagram.bytes, &self.names) {
+            let query = &datagram.bytes;
+            let peer = dns::subject(query, &self.names).filter(|peer| *peer != self.host.node);
+            let fails = peer
+                .is_some_and(|peer| machine.meets_network_error(NetworkError::LookupFails, peer));
+            let answer = if fails { dns::failure(query) } else { dns::answer(query, &self.names) };
+            if let Some(bytes) = answer {
                 let answer = Datagram { route: route.reversed(), bytes, header };
                 self.capture(|| IpPayload::Datagram(Box::new(answer.clone())));
                 self.deliver(answer);

@@ -80,7 +80,8 @@ impl Interventions {
                 None
             }
             InterventionOrder::End => {
-                // The fault is a stall, a pause or a command.
+                // The fault is a reset, a stall, a pause or a command.
+                kernel.socket_faults().disarm_reset(fault);
                 if let Some(command_line) = self.stalls.remove(&fault) {
                     kernel.end_stall(fault);
                     return command_line.map(InterventionResult::Released);
@@ -138,6 +139,10 @@ impl Interventions {
             }
             Intervention::ResetConnections => {
                 Some(InterventionResult::Reset(kernel.reset_connections()))
+            }
+            Intervention::ResetBeforeWrite(nth) => {
+                kernel.socket_faults().arm_reset(fault, nth);
+                None
             }
             Intervention::Cancel(_) | Intervention::FailPut(_) => {
                 unreachable!("no kernel carries out `{}`", intervention.kind())

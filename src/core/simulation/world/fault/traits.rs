@@ -61,6 +61,7 @@ pub enum FaultClass {
     KillProcess,
     /// Partitions, changed links, and dropped or delayed messages.
     Network,
+    NetworkError,
     /// Pauses, freezes and slow processors.
     Pause,
     PauseProcess,
@@ -288,6 +289,11 @@ impl MachineFault {
                 leaves_backlog: false,
                 may_miss: false,
             },
+            // The links pass all packets, so established connections go on.
+            Self::Network(_) => FaultTraits {
+                class: FaultClass::NetworkError,
+                ..network(LinkHarm::None, FaultEnd::WhenUndone, RepairDelay::WhileActive)
+            },
             Self::Kernel(intervention) => kernel(*intervention),
             Self::Disk(effect) => disk(effect),
             Self::Clock(effect) => clock(effect),
@@ -381,7 +387,9 @@ const fn kernel(intervention: Intervention) -> FaultTraits {
         Intervention::KillProcess(_) => (FaultClass::KillProcess, Disrupted, ByItself),
         Intervention::PauseProcess(_) => (FaultClass::PauseProcess, PartlyHalted, WhenUndone),
         Intervention::PauseThread(_) => (FaultClass::PauseThread, PartlyHalted, WhenUndone),
-        Intervention::ResetConnections => (FaultClass::ResetConnections, Disrupted, ByItself),
+        Intervention::ResetConnections | Intervention::ResetBeforeWrite(_) => {
+            (FaultClass::ResetConnections, Disrupted, ByItself)
+        }
         Intervention::Execute(_) => (FaultClass::Execute, Disrupted, ByItself),
         Intervention::Cancel(_) => (FaultClass::Cancel, Disrupted, ByItself),
         Intervention::FailPut(_) => (FaultClass::PutError, ProcessEffect::None, ByItself),
@@ -394,9 +402,9 @@ const fn kernel(intervention: Intervention) -> FaultTraits {
         clock: ClockEffect::None,
         links: LinkHarm::None,
         ends,
-        // Like the fault of a message, that of a put may wait for long without any harm.
+        // Like the fault of a message, that of a put or a write may wait for long without any harm.
         blocks_repair: match intervention {
-            Intervention::FailPut(_) => RepairDelay::None,
+            Intervention::FailPut(_) | Intervention::ResetBeforeWrite(_) => RepairDelay::None,
             _ => RepairDelay::WhileActive,
         },
         has_lying_sync: false,
@@ -472,6 +480,7 @@ impl FaultClass {
             Self::FaultPoint => "fault-point",
             Self::KillProcess => "kill-process",
             Self::Network => "network",
+            Self::NetworkError => "network-error",
             Self::Pause => "pause",
             Self::PauseProcess => "pause-process",
             Self::PauseThread => "pause-thread",

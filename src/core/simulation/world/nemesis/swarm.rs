@@ -46,6 +46,7 @@ mod bad_network;
 mod overtime;
 mod scheduler;
 mod round;
+mod socket_faults;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -280,6 +281,8 @@ pub struct Swarm {
     scope: SwarmScope,
     /// The kinds of faults that any seed may draw.
     choices: Vec<FaultChoice>,
+    /// The kinds that are scattered over the window instead.
+    socket_faults: Vec<FaultChoice>,
     rounds: Vec<RoundPlan>,
     bad_network: Option<BadNetwork>,
     /// A long outage of one kind of server, and its length. This round runs only once.
@@ -341,6 +344,13 @@ impl Swarm {
             _ => None,
         };
 
+        let (socket_faults, mut choices): (Vec<_>, Vec<_>) =
+            choices.into_iter().partition(FaultChoice::is_socket_fault);
+        // A swarm needs a kind for its rounds.
+        if choices.is_empty() {
+            choices.clone_from(&socket_faults);
+        }
+
         // The other kinds of servers must keep running: a restart would hide that one hangs.
         let mut usable = choices.clone();
         if has_several_kinds
@@ -387,6 +397,7 @@ impl Swarm {
             allows_overtime: options.allows_overtime,
             scope,
             choices,
+            socket_faults,
         }
     }
 
@@ -478,6 +489,8 @@ impl Swarm {
 
         faults.extend(self.scattered_faults());
         faults.extend(self.faults_at_commits());
+        let stream = &mut stream_of(self.seed, "the faults of sockets");
+        faults.extend(socket_faults::scatter(scope, &self.socket_faults, &self.pool, stream));
 
         for (id, fault) in (STREAM_IDS_PER_GENERATOR..).zip(&mut faults) {
             fault.stream_id = Some(id);

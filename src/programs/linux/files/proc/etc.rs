@@ -4,6 +4,7 @@
 use std::fmt::Write as _;
 
 use elara_base::primitives::digest::Digest;
+use elara_base::primitives::network_error::NetworkError;
 
 use crate::call::Call;
 use crate::files::HOME;
@@ -39,7 +40,12 @@ pub(super) const FILES: &[(&str, Source)] = &[
 fn hosts(call: &Call<'_>) -> String {
     note_placement_seen();
     let mut text = String::from("127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n");
-    for (node, name) in call.kernel.identity.hosts() {
+    // Without the other hosts, the resolver asks the name server, which has this fault.
+    let fails = call.machine.has_network_error(NetworkError::LookupFails);
+    let is_listed = |node| !fails || node == call.kernel.identity.node;
+    for (node, name) in
+        call.kernel.identity.hosts().into_iter().filter(|(node, _)| is_listed(*node))
+    {
         writeln!(text, "{} {name}", address_of(node)).expect("a string grows");
     }
     text

@@ -3,7 +3,9 @@
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
 
+use elara_base::node::intervention::InterventionResult;
 use elara_base::node::note::SocketUse;
+use elara_base::primitives::network_error::NetworkError;
 use elara_base::primitives::time::LocalTime;
 use elara_tcp::connection::Phase;
 use nix::libc;
@@ -44,6 +46,30 @@ impl TcpSocket {
 
     fn note(&self, usage: SocketUse, bytes: &[u8]) {
         self.tcp.borrow_mut().note(self.id, usage, bytes);
+    }
+
+    /// Lets its new connection fail, if a fault has taken the route.
+    fn check_route(&self, call: &mut Call<'_>) {
+        let host = self.tcp.borrow().host;
+        let to = self.endpoint().connected().route.to;
+        if let Some(peer) = host.node_at(to.ip()).filter(|peer| *peer != host.node)
+            && call.machine.meets_network_error(NetworkError::HostUnreachable, peer)
+        {
+            self.endpoint().connected().lose_route();
+        }
+    }
+
+    /// Resets the connections, if a fault is aimed at the write that follows.
+    fn before_write(&self, call: &mut Call<'_>) {
+        let network = &mut call.kernel.network;
+        if network.faults.awaits_write()
+            && self.endpoint().phase() == Phase::Open
+            && self.endpoint().connected().settings.is_remote
+            && let Some(fault) = network.faults.count_write()
+        {
+            let result = InterventionResult::ResetBeforeWrite(network.reset_connections());
+            call.machine.report_intervention(fault, result);
+        }
     }
 
     /// Ends its connection or its listening, so that it is like a new socket.
@@ -96,7 +122,7 @@ impl Protocol for TcpSocket {
         Ok(())
     }
 
-    fn connect(&self, _call: &mut Call<'_>, address: &[u8]) -> Result {
+    fn connect(&self, call: &mut Call<'_>, address: &[u8]) -> Result {
         // Connecting to `AF_UNSPEC` dissolves the connection. See connect(2).
         if address::family(address)? == libc::AF_UNSPEC {
             self.disconnect();
@@ -115,6 +141,7 @@ impl Protocol for TcpSocket {
         // An error of an earlier attempt must not fail this one.
         _ = self.common.take_error();
         self.tcp.borrow_mut().connect(self.id, to)?;
+        self.check_route(call);
         self.endpoint().is_connecting = true;
         Err(EINPROGRESS)
     }
@@ -181,7 +208,8 @@ impl Protocol for TcpSocket {
         (endpoint.phase() == Phase::Open).then(|| endpoint.connected().heard_at)
     }
 
-    fn send(&self, _call: &mut Call<'_>, message: &Outgoing<'_>, start: usize) -> Result<usize> {
+    fn send(&self, call: &mut Call<'_>, message: &Outgoing<'_>, start: usize) -> Result<usize> {
+        self.before_write(call);
         // After a partial write, the error is left for the next call.
         if start == 0 {
             self.common.take_error()?;

@@ -29,7 +29,7 @@ struct Pair {
 }
 
 fn node(index: usize, seed: u64) -> (Tcp, SocketId) {
-    let host = IpHost { node: NodeId(index as u32), nodes: 2 };
+    let host = IpHost { node: NodeId(index as u32), nodes: 2, moves: 0 };
     let mut tcp = Tcp::new(host, Stream::new(seed, Purpose::Node, index as u64, 0));
     let kind =
         SocketKind { domain: libc::AF_INET, socket_type: libc::SOCK_STREAM, protocol: IPPROTO_TCP };

@@ -109,7 +109,7 @@ impl Protocol for UdpSocket {
         Ok(address::encode(self.common.kind.domain, self.endpoint().peer.ok_or(ENOTCONN)?))
     }
 
-    fn send(&self, _call: &mut Call<'_>, message: &Outgoing<'_>, _start: usize) -> Result<usize> {
+    fn send(&self, call: &mut Call<'_>, message: &Outgoing<'_>, _start: usize) -> Result<usize> {
         let to = match &message.to {
             Some(address) => address::decode_peer(&self.common, address)?,
             None => self.endpoint().peer.ok_or(EDESTADDRREQ)?,
@@ -126,7 +126,7 @@ impl Protocol for UdpSocket {
         ensure(!self.common.is_write_shut.get(), EPIPE)?;
 
         let bytes = message.buffers.gather(0, length)?;
-        self.udp.borrow_mut().send(Datagram { route, bytes, header });
+        self.udp.borrow_mut().send(Datagram { route, bytes, header }, &mut call.machine);
         Ok(length)
     }
 

@@ -10,7 +10,9 @@ use crate::world::fault::{
 };
 use crate::world::nemesis::swarm::kinds::{KINDS, VictimCount};
 use crate::world::nemesis::swarm::sampler::{FaultSampler, instantaneous, millis};
-use crate::world::nemesis::swarm::{DEFAULT_KINDS, IN_FLIGHT, MAELSTROM_KINDS, SwarmScope};
+use crate::world::nemesis::swarm::{
+    DEFAULT_KINDS, IN_FLIGHT, MAELSTROM_KINDS, SwarmScope, socket_faults,
+};
 
 /// The weight of each fault point of a system, and of each stated fault.
 const CUSTOM_WEIGHT: u64 = 10;
@@ -172,7 +174,9 @@ impl FaultChoice {
 
     /// Whether `name` means this kind, either exactly (`bit-rot`) or by its family (`disk`).
     fn matches_name(&self, name: &str) -> bool {
-        self.name == name || self.family.name() == name
+        // These are special uses of their family, and have their own names.
+        let is_special = matches!(self.kind, SwarmKind::ResetBeforeWrite | SwarmKind::LateWake);
+        self.name == name || (self.family.name() == name && !is_special)
     }
 
     /// The index of the fault among those that the scenario spells out in full, such as commands;
@@ -243,6 +247,11 @@ impl FaultChoice {
             SwarmKind::Cancel => Some(&[0, 2, 8, 24, 200]),
             _ => None,
         }
+    }
+
+    /// Whether it is one of the [`socket_faults`], which are scattered in place of rounds.
+    pub const fn is_socket_fault(&self) -> bool {
+        socket_faults::counts(self.kind).is_some()
     }
 
     pub const fn is_command(&self) -> bool {

@@ -16,6 +16,9 @@ use elara_base::system::versions::Upgrades;
 use elara_base::system::{HostRole, SwarmKind};
 use elara_base::trace::DamageKind;
 
+use crate::world::fault::NetworkError::{
+    AcceptFails, HostUnreachable, LookupFails, LookupSlow, LookupStale,
+};
 use crate::world::fault::{
     ClockFault, ConcreteFault, DEFAULT_GRACE, DiskFault, FileDamage, Intervention, LinkChange,
     LinkFault, MachineFault, MessageFault, Partition, PartitionMode, PartitionShape, PowerFailure,
@@ -27,6 +30,7 @@ use crate::world::nemesis::swarm::kinds::VictimCount::{
 };
 use crate::world::nemesis::swarm::lag::{clog, lag, slow_link};
 use crate::world::nemesis::swarm::sampler::{FaultSampler, instantaneous, millis};
+use crate::world::nemesis::swarm::socket_faults::{late_wake, network_error, reset_before_write};
 
 /// A pattern for all command lines.
 pub const ANY_PROCESS: &str = ".";
@@ -240,6 +244,23 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
             ClockFault { step: Some(sampler.signed(step)), bound, ..ClockFault::default() };
         machine(sampler, MachineFault::Clock(effect))
     }),
+    (SwarmKind::NetworkError(LookupFails), LookupFails.name(), 1, Any, |sampler| {
+        network_error(sampler, LookupFails)
+    }),
+    (SwarmKind::NetworkError(LookupSlow), LookupSlow.name(), 1, Any, |sampler| {
+        network_error(sampler, LookupSlow)
+    }),
+    (SwarmKind::NetworkError(LookupStale), LookupStale.name(), 1, Any, |sampler| {
+        network_error(sampler, LookupStale)
+    }),
+    (SwarmKind::NetworkError(HostUnreachable), HostUnreachable.name(), 1, Any, |sampler| {
+        network_error(sampler, HostUnreachable)
+    }),
+    (SwarmKind::NetworkError(AcceptFails), AcceptFails.name(), 1, Any, |sampler| {
+        network_error(sampler, AcceptFails)
+    }),
+    (SwarmKind::ResetBeforeWrite, "reset-before-write", 1, Any, reset_before_write),
+    (SwarmKind::LateWake, "late-wake", 1, One, late_wake),
 ];
 
 fn only_if(can_happen: bool, faults: Faults) -> Faults {
