@@ -27,6 +27,7 @@ mod files;
 mod socket_calls;
 #[cfg(target_os = "linux")]
 mod outages;
+mod shrinking;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod spinning;
 mod statements;

@@ -25,7 +25,7 @@ use elara_workloads::proof::is_still_read;
 
 use crate::failure::switched_off;
 use crate::shrink::steps::is_among_steps;
-use crate::shrink::{ShrinkError, ShrinkOptions, remove_performance_goals};
+use crate::shrink::{ShrinkError, ShrinkOptions, Size, remove_performance_goals};
 use crate::trials::{
     Ended, MakeCandidate, StopRequest, Trial, TrialBudget, TrialVerdict, Trials, has_script,
 };
@@ -113,12 +113,14 @@ impl FailingRun {
     }
 
     /// Gives the scenario the checkers of the `original` one again, if it still fails with them.
-    /// After an edit of the code, the bug may break another rule.
+    /// After an edit of the code, the bug may break another rule. Checkers may prolong a run, so it
+    /// must still have at most `operations_max` operations.
     pub fn restore_checkers(
         &mut self,
         system: &dyn System,
         original: &Scenario,
         failure: &FailureId,
+        operations_max: usize,
     ) -> Result<(), RunError> {
         let mut scenario = Scenario { checks: original.checks.clone(), ..self.scenario.clone() };
         if !checks_performance(&failure.checker) {
@@ -129,7 +131,10 @@ impl FailingRun {
         }
 
         match run_valid(system, &scenario, &up_to_violation(&failure.checker), &|| false) {
-            Ok(report) if report.violation_of(failure).is_some() => {
+            Ok(report)
+                if report.violation_of(failure).is_some()
+                    && Size::of(&scenario, &report).operations <= operations_max =>
+            {
                 *self = Self { scenario, report }
             }
             Err(error) if error.kind == RunErrorKind::Machine => return Err(error),
@@ -137,6 +142,11 @@ impl FailingRun {
             _ => {}
         }
         Ok(())
+    }
+
+    /// The number of its operations, as a counterexample states it.
+    pub fn operations(&self) -> usize {
+        Size::of(&self.scenario, &self.report).operations
     }
 
     /// Whether the run follows an explicit list of steps, and ends before the recovery phase that
@@ -184,6 +194,8 @@ pub(super) struct CandidateRunner<'a> {
     is_original_stuck: OnceLock<bool>,
     /// The event limit of a candidate, unless it must fail among its steps.
     events_max: u64,
+    /// The operations of the original run. No candidate may have more.
+    operations_max: usize,
     /// Whether the first run of the current form [fails among its steps](is_among_steps).
     fails_among_steps: bool,
     /// Whether that run also ends before its recovery phase. The time alone cannot tell, because
@@ -196,12 +208,12 @@ pub(super) struct CandidateRunner<'a> {
 }
 
 impl<'a> CandidateRunner<'a> {
-    /// A runner for simpler forms of the run `first`. The whole run of the `original` scenario has
-    /// this many `events`.
+    /// A runner for simpler forms of the run `first`. `whole` is the size of the whole run of the
+    /// `original` scenario.
     pub fn new(
         trials: &'a Trials<'a>,
         original: &'a Scenario,
-        events: u64,
+        whole: Size,
         first: &FailingRun,
         options: &'a ShrinkOptions<'a>,
     ) -> Self {
@@ -213,7 +225,8 @@ impl<'a> CandidateRunner<'a> {
             run_options: up_to_violation(checker),
             original,
             is_original_stuck: OnceLock::new(),
-            events_max: (events * EVENTS_GROWTH_MAX).max(EVENTS_LIMIT_MIN),
+            events_max: (whole.events * EVENTS_GROWTH_MAX).max(EVENTS_LIMIT_MIN),
+            operations_max: whole.operations,
             fails_among_steps: false,
             ends_among_steps: false,
             original_length: (0, 0),
@@ -240,7 +253,8 @@ impl<'a> CandidateRunner<'a> {
         let options = RunOptions { events_max: Some(self.events_max), ..self.run_options.clone() };
         let trial = self.trials.run(&scenario, &options).ok()?;
         let fails = trial.run.stopped.is_none() && has_new_failure(&trial, self.checker);
-        fails.then_some(FailingRun { scenario, report: trial.run })
+        let failing = FailingRun { scenario, report: trial.run };
+        (fails && failing.operations() <= self.operations_max).then_some(failing)
     }
 
     pub const fn system(&self) -> &'a dyn System {
@@ -323,7 +337,8 @@ impl<'a> CandidateRunner<'a> {
     }
 
     /// Whether a candidate that has the failure shows the same bug as the `best` run. It must fail
-    /// in the same phase, and must not be longer, have a new fault, or have impossible settings.
+    /// in the same phase, and must not be longer, have more operations than the original run, have
+    /// a new fault, or have impossible settings.
     fn is_fair(
         &self,
         failing: &FailingRun,
@@ -339,6 +354,7 @@ impl<'a> CandidateRunner<'a> {
             && (!self.fails_among_steps || fails_among_steps(&failing.report, self.checker))
             && (!self.ends_among_steps || failing.ends_among_steps())
             && !self.is_longer(failing)
+            && failing.operations() <= self.operations_max
             && !has_new_fault
             // Few candidates fail, so only those are validated.
             && failing.scenario.validate().is_ok()

@@ -79,8 +79,9 @@ impl SmallestFailure {
             let file_name = format!("{}-{checker}.json", file_stem(&run));
 
             let budget = budget(system, &first.report, options, effort);
+            let before = Size::of(&original, &run);
             let search = |trials: &Trials<'_>| {
-                let runner = CandidateRunner::new(trials, &original, run.events, &first, options);
+                let runner = CandidateRunner::new(trials, &original, before, &first, options);
                 let mut shrinker = Shrinker::new(runner, &original, first, &file_name, options);
                 passes::run_all(&mut shrinker, &run);
 
@@ -93,7 +94,7 @@ impl SmallestFailure {
             return Ok(Self {
                 best,
                 failure,
-                before: Size::of(&original, &run),
+                before,
                 original,
                 origin: file.origin_settings(),
                 violated,
@@ -156,7 +157,10 @@ impl SmallestFailure {
             variations = failure_rate(system, &self.best.scenario, &self.failure, budget)?;
         }
 
-        self.best.restore_checkers(system, &self.original, &self.failure)?;
+        let operations_max = self.before.operations;
+        self.best.restore_checkers(system, &self.original, &self.failure, operations_max)?;
+        // Random operations go on after the violation, but those are no part of the counterexample.
+        let operations = self.best.operations();
         let mut record = ScenarioFile::from(self.best.scenario);
 
         let traced = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
@@ -198,7 +202,7 @@ impl SmallestFailure {
             also: self.violated.into_iter().filter(|name| *name != checker).collect(),
             harsher: harsher::settings(&self.original, scenario),
             before: self.before,
-            after: Size::of(scenario, &report),
+            after: Size { operations, ..Size::of(scenario, &report) },
             runs: self.runs,
             complete: self.complete,
             file_name: self.file_name,
