@@ -91,7 +91,6 @@ SET watched "two words"
 PING
 DEBUG PROTOCOL verbatim
 DEBUG PROTOCOL true
-DEBUG PROTOCOL bignum
 CONFIG SET maxmemory-policy noeviction
 CONFIG SET maxmemory 0 masterauth hunter2
 CONFIG GET *pass*
@@ -105,7 +104,6 @@ AUTH hunter2
 CONFIG GET requirepass
 INCR count
 EXEC
-DEBUG PROTOCOL attrib
 """
 
 
@@ -186,7 +184,9 @@ def postgres_sessions(port):
 
 def redis_sessions(port):
     with recording("redis-cli", port) as proxy:
-        run("redis-cli", "-3", "--no-auth-warning", "-a", "hunter2", "-p", str(proxy), stdin=RESP3)
+        # redis-cli ends at either of the last two replies.
+        for commands in RESP3, "DEBUG PROTOCOL bignum", "DEBUG PROTOCOL attrib":
+            run("redis-cli", "-3", "-a", "hunter2", "-p", str(proxy), stdin=commands)
     with recording("redis-py", port) as proxy:
         db = redis.Redis(HOST, proxy, password="hunter2")
         db.pipeline(transaction=False).rpush("jobs", 1, 2).lpop("jobs").incr("jobs").execute(False)

@@ -325,7 +325,7 @@ impl<'a> Session<'a> {
         while !self.is_skipping || awaited.contains(&b'Z') {
             let message = frame(self.from_server, self.next)?;
             self.next = message.range.end;
-            // A malformed message adds nothing to the answer.
+            // A malformed message adds no text to the answer.
             _ = self.read(message.clone(), columns);
             if awaited.contains(&message.tag) {
                 return Some(message);
@@ -338,6 +338,9 @@ impl<'a> Session<'a> {
     fn read(&mut self, message: Frame<'_>, columns: &mut Vec<Column>) -> Option<()> {
         let Frame { tag, mut body, range } = message;
         let answer = &mut self.answer;
+        if b"CIsGEN".contains(&tag) {
+            answer.cover(&range);
+        }
         match tag {
             b'T' => *columns = body.list(column)?,
             b'D' => {
@@ -366,11 +369,8 @@ impl<'a> Session<'a> {
                 self.is_skipping |= tag == b'E';
                 answer.texts.push(complaint(body, self.is_secret)?);
             }
-            b'A' => self.notifications.push(notification(body, range.clone())?),
+            b'A' => self.notifications.push(notification(body, range)?),
             _ => {}
-        }
-        if b"CIsGEN".contains(&tag) {
-            answer.cover(&range);
         }
         Some(())
     }

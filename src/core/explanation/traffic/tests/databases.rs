@@ -250,3 +250,10 @@ fn replies_that_nest_without_end_are_malformed() {
     let notes = conversation(b"*1\r\n$4\r\nPING\r\n", &b"*1\r\n".repeat(100_000));
     assert_eq!(transcript(&notes), "");
 }
+
+#[test]
+fn an_error_without_fields_is_still_a_message() {
+    let mut notes = query("SELECT 1", &message(b'C', b"SELECT 0\0"));
+    notes.transfer(SERVER, &message(b'E', b""), &[]);
+    assert_eq!(statements(&notes)[1], [None, Some(String::new())]);
+}
