@@ -22,7 +22,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     /// States that all hosts take their sockets, files and blocking work only from
     /// [`net`](crate::net), [`fs`](crate::fs) and [`task`](crate::task). A test needs this to run
     /// on macOS, Windows or musl, where any others would be real. On Linux with glibc, elara checks
-    /// the statement.
+    /// the statement, unless the cluster is traced, and so runs on Linux alone.
     pub const fn portable(mut self) -> Self {
         self.service.is_portable = true;
         self
@@ -35,8 +35,8 @@ pub(crate) struct Portability {
     pub is_declared: bool,
     /// The calls of our own types that are using the C library now.
     own_calls: AtomicU32,
-    /// Whether there was one, which may have left its thread or its directory to later ones.
-    has_had_own_call: AtomicBool,
+    /// Whether one has started a thread of tokio's pool, as only `read_dir` does.
+    has_own_thread: AtomicBool,
 }
 
 impl Portability {
@@ -52,9 +52,12 @@ impl Portability {
         Ok(())
     }
 
-    /// The same for the start of a thread of tokio's pool, which the entries of a directory use.
+    /// The same for the start of a thread of tokio's pool. The entries of a directory are tokio's
+    /// own types, and use that pool. So after `read_dir`, this cannot tell whose work a thread has.
     pub(crate) fn check_thread(&self) {
-        if !self.has_had_own_call.load(Ordering::Relaxed) {
+        if self.own_calls.load(Ordering::Relaxed) > 0 {
+            self.has_own_thread.store(true, Ordering::Relaxed);
+        } else if !self.has_own_thread.load(Ordering::Relaxed) {
             _ = self.check("tokio::task::spawn_blocking");
         }
     }
@@ -72,7 +75,6 @@ pub(crate) async fn own_call<T>(call: impl Future<Output = T>) -> T {
 
     let _running = Process::current().map(|process| {
         process.portability.own_calls.fetch_add(1, Ordering::Relaxed);
-        process.portability.has_had_own_call.store(true, Ordering::Relaxed);
         Running(process)
     });
     call.await

@@ -26,6 +26,16 @@ fn linux_refuses_each_call_that_would_be_real_elsewhere() {
     }
 }
 
+#[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
+#[test]
+fn our_own_metadata_excuses_no_thread_of_tokio() {
+    let cluster = crate::common::scripted(async |_| {
+        fs::metadata(".").await?;
+        Ok(tokio::task::spawn_blocking(|| ()).await?)
+    });
+    crate::common::expect_failure(&cluster.portable(), &["calls `tokio::task::spawn_blocking`"]);
+}
+
 #[cfg(not(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static"))))]
 #[test]
 fn other_platforms_run_no_test_without_it() {
