@@ -2,6 +2,7 @@
 
 docker: what Docker's default profile forbids without added capabilities, as far as a tracer or a sandbox might use it.
 no-ptrace: the same, and `ptrace`, as Docker did before version 19.03.
+no-seccomp: the same as docker, and `seccomp`, which valgrind and QEMU's user mode lack.
 """
 
 import ctypes
@@ -26,6 +27,7 @@ FORBIDDEN = {
     "userfaultfd": (323, 282),
 }
 PTRACE, CLONE, CLONE3, PERSONALITY = (101, 117), (56, 220), (435, 435), (135, 92)
+SECCOMP = (317, 277)
 NAMESPACES, ADDR_NO_RANDOMIZE, QUERY = 0x7E02_0000, 0x0004_0000, 0xFFFF_FFFF
 
 LOAD_WORD, JUMP_IF_EQUAL, JUMP_IF_ANY_BIT, RETURN = 0x20, 0x15, 0x45, 0x06
@@ -42,7 +44,7 @@ def rule(numbers, error=errno.EPERM, bits=None):
     return [(LOAD_WORD, 0, 0, NUMBER_AT), (JUMP_IF_EQUAL, 0, len(then), numbers[platform.machine() == "aarch64"]), *then]
 
 
-calls = [*FORBIDDEN.values(), *{"docker": [], "no-ptrace": [PTRACE]}[sys.argv[1]]]
+calls = [*FORBIDDEN.values(), *{"docker": [], "no-ptrace": [PTRACE], "no-seccomp": [SECCOMP]}[sys.argv[1]]]
 steps = [step for call in calls for step in rule(call)]
 steps += rule(CLONE3, errno.ENOSYS) + rule(CLONE, bits=NAMESPACES) + rule(PERSONALITY, bits=ADDR_NO_RANDOMIZE)
 steps.append((RETURN, 0, 0, RET_ALLOW))

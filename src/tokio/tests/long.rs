@@ -34,3 +34,5 @@ mod statements;
 mod stuck_services;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod traced;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod unguarded;
