@@ -90,7 +90,7 @@ fn calls_node(function: &str, location: &str) -> bool {
 
 /// Whether a frame is neither of the standard library, the C library, tokio nor the simulator.
 fn is_own((function, location): Frame<'_>) -> bool {
-    let path = function.trim_start_matches('<');
+    let path = function.trim_start_matches(['<', '&']).trim_start_matches("mut ");
     let name = path.split("::").next().unwrap_or_default();
     let is_of_simulator =
         name.strip_prefix("elara_").is_some_and(|rest| SIMULATOR_CRATES.contains(&rest));
@@ -145,6 +145,15 @@ mod tests {
                 "redb-3.0.0/src/db.rs:9:1 in commit"
             ]
         );
+    }
+
+    #[test]
+    fn a_method_of_a_reference_belongs_to_the_crate_of_its_type() {
+        let backtrace = "   0: <&std::fs::File as std::io::Write>::write
+   1: <&mut tokio::fs::File as tokio::io::AsyncWrite>::poll_write
+   2: <&store::Log as std::io::Write>::write
+";
+        assert_eq!(own_functions(backtrace), ["<&store::Log as std::io::Write>::write"]);
     }
 
     #[test]
