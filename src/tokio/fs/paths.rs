@@ -117,13 +117,13 @@ impl PathArgument {
             found = disk.metadata(DiskTarget::Path(&path)).ok();
         }
 
-        let has_slash = end == End::Name && bytes.last().is_some_and(is_separator);
+        let has_slash = end == End::Name && bytes.last().copied().is_some_and(is_separator);
         Ok(ResolvedPath { path, found, end, has_slash })
     }
 }
 
-fn is_separator(byte: &u8) -> bool {
-    path::is_separator((*byte).into())
+fn is_separator(byte: u8) -> bool {
+    path::is_separator(byte.into())
 }
 
 /// The directory of the disk at which a path starts, and its components from there.
@@ -133,7 +133,7 @@ fn split(path: &Path) -> (&'static str, Vec<&[u8]>) {
         if let Some(Component::Prefix(drive)) = Path::components(path).next() {
             bytes = &bytes[drive.as_os_str().len()..];
         }
-        bytes.split(is_separator).filter(|name| !name.is_empty())
+        bytes.split(|byte| is_separator(*byte)).filter(|name| !name.is_empty())
     };
     if !path.has_root() {
         return ("", names_of(path).collect());
