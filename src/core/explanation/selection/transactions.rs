@@ -9,7 +9,7 @@ use std::time::Duration;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::index::TracedOperation;
-use elara_checkers::Severity;
+use elara_checkers::{Severity, ViolationKind};
 use elara_run::report::ViolationReport;
 use elara_simulation::outcome::FaultSpan;
 use elara_workloads::proof::HistoryProof;
@@ -62,6 +62,12 @@ impl<'a> Selection<'a> {
             if self.transactions.len() < TRANSACTIONS_MAX {
                 self.pick_transactions_of(operation, &mentions, all);
             }
+        }
+
+        let is_work_undone = violation.severity() == Severity::WrongAnswer
+            && violation.found.kind != ViolationKind::Safety;
+        if is_work_undone {
+            self.pick_lost_answers(&mentions, all);
         }
 
         let is_stuck = violation.severity() == Severity::NoAnswer && !proof.operations.is_empty();
@@ -139,6 +145,19 @@ impl<'a> Selection<'a> {
             if mentions.update_of(transaction).is_none() {
                 self.pick_transaction(transaction, if is_found { Nearby } else { Context });
             }
+        }
+    }
+
+    /// Picks the first requests after the picked ones whose answers were lost. A worker may have
+    /// taken a job with one, and only the answer would have said which.
+    fn pick_lost_answers(&mut self, mentions: &Mentions<'a>, all: &'a [Transaction<'a>]) {
+        let Some(last) = self.transactions.iter().map(|(it, _)| it.begin().number).max() else {
+            return;
+        };
+        let later = all.iter().filter(|it| it.begin().number > last);
+        let lost = later.filter(|it| is_in_doubt(it) && mentions.update_of(it).is_none());
+        for transaction in lost.take(GUESSES_MAX) {
+            self.pick_transaction(transaction, Context);
         }
     }
 
