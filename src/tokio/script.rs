@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use elara_base::node::context::Machine;
 use elara_base::node::script::{ORDER_LINE, ScriptFault, ScriptOrder};
+use elara_base::system::SystemConfig;
 
 use crate::host::StateSlot;
 use crate::process::Process;
@@ -175,7 +176,7 @@ impl<S: 'static> ScriptContext<S> {
 
     /// The ids of these hosts, sorted and without duplicates.
     fn ids(&self, hosts: impl Hosts) -> Vec<NodeId> {
-        let mut ids = hosts.ids(self.host.config.node_names());
+        let mut ids = hosts.ids(&self.host.config);
         ids.sort_unstable();
         ids.dedup();
         assert!(!ids.is_empty(), "a group of hosts is empty; name at least one");
@@ -240,53 +241,57 @@ async fn execute_order(order: ScriptOrder) {
 /// One host or several: a [`NodeId`], a name such as `"n1"`, or an array, a slice or a `Vec` of
 /// these.
 pub trait Hosts {
-    /// Their ids, among hosts with these names.
+    /// Their ids in this run.
     #[doc(hidden)]
-    fn ids(&self, names: &[String]) -> Vec<NodeId>;
+    fn ids(&self, config: &SystemConfig) -> Vec<NodeId>;
 }
 
 impl Hosts for NodeId {
-    fn ids(&self, names: &[String]) -> Vec<NodeId> {
-        assert!(self.index() < names.len(), "there is no host with the index {}", self.0);
+    fn ids(&self, config: &SystemConfig) -> Vec<NodeId> {
+        assert!(
+            self.index() < config.node_names().len(),
+            "there is no host with the index {}",
+            self.0
+        );
         vec![*self]
     }
 }
 
 impl Hosts for str {
-    fn ids(&self, names: &[String]) -> Vec<NodeId> {
-        match names.iter().position(|name| name == self) {
-            Some(index) => vec![NodeId(index as u32)],
-            None => panic!("there is no host `{self}`; the hosts are {}", names.join(", ")),
-        }
+    fn ids(&self, config: &SystemConfig) -> Vec<NodeId> {
+        let ids = config.nodes_named(self);
+        let names = config.node_names();
+        assert!(!ids.is_empty(), "there is no host `{self}`; the hosts are {}", names.join(", "));
+        ids
     }
 }
 
 impl Hosts for String {
-    fn ids(&self, names: &[String]) -> Vec<NodeId> {
-        self.as_str().ids(names)
+    fn ids(&self, config: &SystemConfig) -> Vec<NodeId> {
+        self.as_str().ids(config)
     }
 }
 
 impl<T: Hosts> Hosts for [T] {
-    fn ids(&self, names: &[String]) -> Vec<NodeId> {
-        self.iter().flat_map(|hosts| hosts.ids(names)).collect()
+    fn ids(&self, config: &SystemConfig) -> Vec<NodeId> {
+        self.iter().flat_map(|hosts| hosts.ids(config)).collect()
     }
 }
 
 impl<T: Hosts, const N: usize> Hosts for [T; N] {
-    fn ids(&self, names: &[String]) -> Vec<NodeId> {
-        self.as_slice().ids(names)
+    fn ids(&self, config: &SystemConfig) -> Vec<NodeId> {
+        self.as_slice().ids(config)
     }
 }
 
 impl<T: Hosts> Hosts for Vec<T> {
-    fn ids(&self, names: &[String]) -> Vec<NodeId> {
-        self.as_slice().ids(names)
+    fn ids(&self, config: &SystemConfig) -> Vec<NodeId> {
+        self.as_slice().ids(config)
     }
 }
 
 impl<T: Hosts + ?Sized> Hosts for &T {
-    fn ids(&self, names: &[String]) -> Vec<NodeId> {
-        (**self).ids(names)
+    fn ids(&self, config: &SystemConfig) -> Vec<NodeId> {
+        (**self).ids(config)
     }
 }

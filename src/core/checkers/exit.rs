@@ -8,14 +8,17 @@
 //! A server may exit, since its supervisor starts it again. But it must not crash, and after the
 //! faults it must not stay in a crash loop until the limit `recovery`. The recovery phase goes on
 //! until each server has been up for a while.
+//!
+//! A node with a supervisor is judged as a server, except that its shutdown must succeed.
 
 use std::time::Duration;
 
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
+use elara_base::system::SystemConfig;
 use elara_base::trace::{Event, Fact, Interest, Milestone, Stop};
 
 use crate::incidents::{DamagedDisks, violation};
@@ -33,8 +36,9 @@ const CRASH_LOOP_EXITS_MIN: u32 = 3;
 /// Checks that no program crashes, no node exits, and no server stays in a crash loop.
 #[derive(Debug, Default)]
 pub struct ExitChecker {
-    /// Whether the programs are servers, and not nodes.
-    is_supervised: bool,
+    /// The programs that a supervisor restarts, and the servers among them.
+    supervised: SortedSet<NodeId>,
+    servers: SortedSet<NodeId>,
     damaged: DamagedDisks,
     recovery: RecoveryPhase,
     nodes: SortedMap<NodeId, ProgramStatus>,
@@ -45,6 +49,8 @@ pub struct ExitChecker {
 struct ProgramStatus {
     started_at: Instant,
     is_up: bool,
+    /// Whether it has been asked to stop since its start.
+    is_stopping: bool,
     /// How long it ran before its latest exit.
     lifetime: Duration,
     /// The reason for the stop that comes next.
@@ -77,10 +83,18 @@ impl ProgramStatus {
 }
 
 impl ExitChecker {
-    /// The checker for servers, which a supervisor restarts.
+    /// The checker for the programs of this run.
     #[must_use]
-    pub fn of_servers() -> Self {
-        Self { is_supervised: true, ..Self::default() }
+    pub fn new(config: &SystemConfig) -> Self {
+        let nodes = (0..config.node_names().len() as u32).map(NodeId);
+        Self {
+            supervised: nodes
+                .clone()
+                .filter(|node| config.restart_delay(*node).is_some())
+                .collect(),
+            servers: nodes.filter(|node| config.is_server(*node)).collect(),
+            ..Self::default()
+        }
     }
 
     /// Handles a program that has ended by itself. A crash is a violation, and so is any exit of a
@@ -92,7 +106,9 @@ impl ExitChecker {
         // A program that crashes or exits reports an incident first. Other stops are not checked.
         let Some(reason) = status.incident.take() else { return Ok(()) };
 
-        if reason.kind != IncidentKind::Exit || !self.is_supervised {
+        let may_exit = self.servers.contains(&node)
+            || (self.supervised.contains(&node) && !status.is_stopping);
+        if reason.kind != IncidentKind::Exit || !may_exit {
             let message = Text::from(format!("the program of {node} ended: ")).quote(&reason.text);
             let said = Text::quotation(&reason.text);
             let violation = Violation::new(event.at, message).quoting(said).because(event);
@@ -111,7 +127,7 @@ impl ExitChecker {
         let core = self.recovery.health().core();
         let servers = self.nodes.iter().map(|(node, status)| (*node, status));
         servers.filter(move |(node, status)| {
-            self.is_supervised
+            self.supervised.contains(node)
                 && core.is_none_or(|core| core.contains(node))
                 && !status.is_stable(now)
         })
@@ -164,7 +180,7 @@ impl Checker for ExitChecker {
         if matches!(event.fact, Fact::Recovery(Milestone::LimitPassed)) {
             return self.check_crash_loops(event.at);
         }
-        if self.is_supervised {
+        if !self.servers.is_empty() {
             self.damaged.observe(event);
         }
 
@@ -174,15 +190,17 @@ impl Checker for ExitChecker {
             Fact::Started { .. } => {
                 status.started_at = event.at;
                 status.is_up = true;
+                status.is_stopping = false;
                 status.incident = None;
             }
+            Fact::StopRequested => status.is_stopping = true,
             Fact::Incident(incident)
                 if matches!(incident.kind, IncidentKind::Crash | IncidentKind::Exit) =>
             {
                 status.incident = Some((**incident).clone());
             }
             Fact::Incident(incident)
-                if incident.kind == IncidentKind::Overdue && !self.is_supervised =>
+                if incident.kind == IncidentKind::Overdue && !self.servers.contains(&node) =>
             {
                 return Err(violation(event, incident));
             }

@@ -21,6 +21,7 @@ mod client_calls;
 pub mod components;
 mod evidence;
 pub mod exit;
+pub mod final_check;
 pub mod hash_index;
 pub mod histories;
 pub mod incidents;

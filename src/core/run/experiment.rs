@@ -72,7 +72,7 @@ fn scope_of(scenario: &Scenario) -> SwarmScope {
     SwarmScope {
         cluster: scenario.cluster.clone(),
         system: scenario.system.description.clone(),
-        servers: scenario.system.deployment.clone(),
+        servers: scenario.servers(),
         window: scenario.fault_window(),
         has_ordered_links: scenario.network.ordered,
         stated: Vec::new(),

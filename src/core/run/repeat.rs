@@ -112,12 +112,14 @@ impl<'a> Repeater<'a> {
 
         let mut found = Ok(None);
         let mut search = || found = self.find_difference(run);
-        let sources = if let Some(programs) = self.system.programs() {
-            programs.watch_calls(&mut search)
-        } else {
-            search();
-            self.shared_statics(run).into_iter().chain(self.system.leaks()).collect()
-        };
+        let mut sources = Vec::new();
+        match self.system.programs() {
+            Some(programs) => sources = programs.watch_calls(&mut search),
+            None => search(),
+        }
+        if !self.scenario.host().has_processes {
+            sources.splice(..0, self.shared_statics(run).into_iter().chain(self.system.leaks()));
+        }
 
         let rare = || format!("the difference is intermittent: {RUNS} more runs were identical");
         let mut difference = found?.unwrap_or_else(rare);
@@ -171,7 +173,7 @@ impl<'a> Repeater<'a> {
 
     /// The statics that the nodes change in this run, with the remedy; `None` if there are none.
     fn shared_statics(self, run: &RunReport) -> Option<String> {
-        if self.system.programs().is_some() {
+        if self.scenario.host().has_processes {
             return None;
         }
         let seeking = RunOptions { seeks_shared_statics: true, ..RunOptions::default() };

@@ -76,8 +76,10 @@ fn simulate<T>(
     let without = scenario.patterns_off_with(&options.without);
 
     // Real servers begin with the disks that their `files` and `init` have prepared.
-    let first_disks = match system.programs().zip(scenario.system.deployment.as_ref()) {
-        Some((programs, deployment)) => programs.first_disks(deployment).map_err(RunError::new)?,
+    let first_disks = match system.programs().zip(config.deployment()) {
+        Some((programs, (deployment, _))) => {
+            programs.first_disks(deployment).map_err(RunError::new)?
+        }
         None => [].into(),
     };
 
@@ -146,8 +148,8 @@ pub(super) fn system_config(
     config = config.with_kinds(cluster.kind_sizes(), cluster.twinned.clone());
     config = config.with_fifo_tasks(scenario.cpu.fifo_tasks);
     config = config.with_linux_backoff(scenario.network.has_linux_backoff());
-    if let Some(deployment) = &scenario.system.deployment {
-        config = config.with_deployment(deployment.clone(), scenario.workload.groups().count());
+    if let Some(deployment) = scenario.servers() {
+        config = config.with_deployment(deployment, scenario.workload.groups().count());
     }
     Ok(config)
 }
@@ -208,12 +210,15 @@ pub(super) fn simulation_options(
     let defaults = description.arguments.iter();
     workload.arguments.extend(defaults.map(|&(function, range)| (function.to_owned(), range)));
     workload.keys = workload.keys.min(description.keys_max);
+    let restart_delays =
+        scenario.cluster.nodes().filter_map(|node| Some((node, config.restart_delay(node)?)));
 
     SimulationOptions {
         seed: options.seed.unwrap_or(scenario.seed),
         cluster: scenario.cluster.clone(),
         host: scenario.host(),
-        deployment: scenario.system.deployment.clone(),
+        deployment: scenario.servers(),
+        restart_delays: restart_delays.collect(),
         rollout: config.rollout(),
         network: scenario.network.clone(),
         disk: scenario.disk,

@@ -244,7 +244,7 @@ impl fmt::Display for Omission {
             Reason::NoGuard => f.write_str(
                 ": the run is not guarded, because that needs Linux with glibc and seccomp",
             ),
-            Reason::Traced => f.write_str(": traced nodes cannot have these"),
+            Reason::Traced => f.write_str(": traced nodes and real servers cannot have these"),
             Reason::Unseen(why) => write!(f, ": {why}"),
             Reason::NeverRead => f.write_str(": read by no node"),
             Reason::NeverHappened => f.write_str(": in no run with a verdict"),

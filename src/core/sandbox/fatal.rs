@@ -18,7 +18,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::words::format_duration;
 
-use crate::overrides::{self, ThreadId};
+use crate::overrides::{self, Requests, ThreadId};
 use crate::{Run, Sandbox, on_run};
 
 /// The real time between two checks of a run.
@@ -91,6 +91,8 @@ pub(crate) struct Watch {
     pub is_waiting: AtomicBool,
     /// Whether the thread of the run has stopped for good. One of a pool may still be running.
     pub has_stopped: AtomicBool,
+    /// The code that the waiting thread must execute for the run.
+    pub requests: Requests,
     waiter: Thread,
     runner: OnceLock<ThreadId>,
     has_ended: AtomicBool,
@@ -105,7 +107,7 @@ pub(crate) struct EndOfRun<'a>(&'a Watch);
 impl Drop for EndOfRun<'_> {
     fn drop(&mut self) {
         self.0.has_ended.store(true, Ordering::Release);
-        self.0.waiter.unpark();
+        self.0.wake_waiter();
     }
 }
 
@@ -116,6 +118,7 @@ impl Watch {
             progress: AtomicU64::new(0),
             is_waiting: AtomicBool::new(false),
             has_stopped: AtomicBool::new(false),
+            requests: Requests::default(),
             waiter: thread::current(),
             runner: OnceLock::new(),
             has_ended: AtomicBool::new(false),
@@ -123,6 +126,10 @@ impl Watch {
             activity: OnceLock::new(),
             backtrace: OnceLock::new(),
         }
+    }
+
+    pub fn wake_waiter(&self) {
+        self.waiter.unpark();
     }
 
     /// Makes this thread the one that is watched.
@@ -140,6 +147,10 @@ impl Watch {
             }
 
             thread::park_timeout(CHECK_PERIOD);
+            // A run that makes requests is not stuck, and the kernel has limits of its own.
+            if self.requests.serve() {
+                continue;
+            }
             if let Some(fatality) = stall.check(self.progress.load(Ordering::Relaxed))
                 && self.fatality.set(fatality).is_ok()
             {

@@ -65,9 +65,11 @@ const NAMES: Codec<Vec<String>> = Codec::new(
             return Err(Problem::at(json, problem).hint("list only the original nodes"));
         }
 
-        match context.other_hosts.iter().find(|host| names.iter().any(|name| name == host.name)) {
+        let mut taken =
+            context.other_hosts.iter().flat_map(|host| [Some(host.name), host.server_kind]);
+        match taken.find_map(|host| names.iter().find(|name| host == Some(name))) {
             Some(host) => {
-                let problem = format!("the system has a host `{}` already", host.name);
+                let problem = format!("the system has a host `{host}` already");
                 Err(Problem::at(json, problem).hint("list only the nodes of the service"))
             }
             None => Ok(names),
@@ -192,7 +194,7 @@ fn read_regions(json: &Json, cluster: &Topology) -> Decoded<Vec<Region>> {
     let assigned: RefCell<SortedSet<NodeId>> = RefCell::default();
     read_entries(json, object_name, |entry| {
         check_name(entry.id, "region", &entry.key)?;
-        let is_kind = cluster.kinds.iter().any(|kind| kind.name == entry.key);
+        let is_kind = cluster.named_kinds().any(|kind| kind.name == entry.key);
         if is_kind || cluster.node(&entry.key).is_some() {
             let problem = format!("`{}` is the name of a node already", entry.key);
             return Err(Problem::at_id(entry.id, problem).hint("give the region another name"));

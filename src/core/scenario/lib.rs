@@ -61,6 +61,7 @@ use std::time::Duration;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::HostProfile;
+use elara_base::system::deployment::Deployment;
 use elara_base::system::inputs::RecordedInputs;
 use elara_checkers::ServiceLevel;
 use elara_simulation::client::workload::{Repair, WorkloadOptions};
@@ -90,6 +91,7 @@ use crate::known::KnownFailure;
 use crate::nemesis::NEMESIS;
 use crate::roles::NAMED_ROLES;
 use crate::seed::SEED;
+pub use crate::servers::recipes::read_recipes;
 pub use crate::suggest::{KnownName, did_you_mean, name_hint, one_of};
 use crate::systems::{COVERAGE_POINTS, PATTERNS, SYSTEM, SystemChoice};
 pub use crate::values::{duration_text, parse_duration};
@@ -285,6 +287,16 @@ impl Scenario {
         self.system.description.host
     }
 
+    /// Its real servers: those of its key `servers`, or those that run beside its system.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn servers(&self) -> Option<Deployment> {
+        match &self.system.description.servers {
+            Some(servers) => Some(servers.among(&self.cluster.names)),
+            None => self.system.deployment.clone(),
+        }
+    }
+
     /// The time window in which random faults begin.
     #[must_use]
     #[doc(hidden)]
@@ -417,6 +429,9 @@ impl Scenario {
         self.recovery = description.host.default_recovery();
         self.disk = DiskOptions::of(description.file_system);
         self.network.ordered = description.needs_ordered_links;
+        if let Some(servers) = self.servers() {
+            context.deployment.set(servers).expect("a scenario has one deployment");
+        }
 
         if context.workload.is_some() || description.host.is_defined_by_workload {
             self.workload = workload::defaults_of_kind(json, context)?;

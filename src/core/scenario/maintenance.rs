@@ -101,7 +101,8 @@ pub fn upgrade_keys(upgrade: &mut Upgrade, keys: &mut Keys<'_>) {
 /// Rejects an upgrade of real servers to a version that they do not list. Other nodes accept any
 /// name. A `version` of `None` means the next version of each node.
 pub fn check_version(json: &Json, version: Option<&str>, context: &Context<'_>) -> Decoded<()> {
-    let Some(deployment) = context.deployment.get() else { return Ok(()) };
+    let servers = context.deployment.get().filter(|servers| !servers.has_other_nodes());
+    let Some(deployment) = servers else { return Ok(()) };
     let known: SortedSet<&str> =
         deployment.servers.iter().flat_map(ServerKind::version_names).collect();
     // The initial version is always among the known ones.

@@ -66,8 +66,11 @@ impl Object for NetworkOptions {
                 return Ok(());
             }
             let key = json.get("new-addresses").unwrap_or(json);
-            Err(Problem::at(key, "`new-addresses` needs an async service that is not traced")
-                .hint("remove it; other nodes keep their addresses"))
+            Err(Problem::at(
+                key,
+                "`new-addresses` needs an async service in process, without servers",
+            )
+            .hint("remove it; other nodes keep their addresses"))
         });
     }
 }

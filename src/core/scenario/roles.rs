@@ -76,7 +76,7 @@ fn is_single(target: &Target, cluster: &Topology) -> bool {
 /// Whether a node, a region, a kind of server or a role has this name.
 fn is_taken(name: &str, cluster: &Topology) -> bool {
     cluster.names.iter().any(|node| node == name)
-        || cluster.regions.iter().chain(&cluster.kinds).any(|group| group.name == name)
+        || cluster.regions.iter().chain(cluster.named_kinds()).any(|group| group.name == name)
         || cluster.roles.iter().any(|role| role.name == name)
 }
 

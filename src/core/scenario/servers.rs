@@ -3,6 +3,7 @@
 
 mod kind;
 mod logs;
+pub mod recipes;
 pub mod shipped;
 
 use std::sync::Arc;
@@ -82,6 +83,12 @@ impl Scenario {
         });
 
         keys.check(|json, context| {
+            if deployment.servers.iter().all(|kind| kind.is_spared) {
+                let problem = "all kinds of servers are spared";
+                let hint =
+                    "leave `spared` out for one; for a run without faults, write \"faults\": []";
+                return Err(Problem::at(json.get("servers").unwrap_or(json), problem).hint(hint));
+            }
             check_texts(json, &deployment)?;
             if count.is_some()
                 && let Some(groups) = value_at(json, "workload.clients")

@@ -107,13 +107,13 @@ fn read_name(json: &Json, name: &str, cluster: &Topology) -> Decoded<Target> {
     if let Some(region) = cluster.region(name) {
         return Ok(Target::Region(region));
     }
-    if let Some(kind) = cluster.kinds.iter().find(|kind| kind.name == name) {
+    if let Some(kind) = cluster.named_kinds().find(|kind| kind.name == name) {
         return Ok(Target::of(&kind.nodes));
     }
 
     cluster.node(name).map(Target::Node).ok_or_else(|| {
         let roles = ROLES.iter().map(|(name, _, synonyms)| KnownName { name, synonyms });
-        let kinds = cluster.kinds.iter().map(|kind| kind.name.as_str());
+        let kinds = cluster.named_kinds().map(|kind| kind.name.as_str());
         let names = node_names(cluster)
             .chain(region_names(cluster))
             .chain(kinds)

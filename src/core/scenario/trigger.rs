@@ -225,6 +225,7 @@ pub fn check(
 ) -> Decoded<()> {
     if let Some(trigger) = trigger
         && let Some(servers) = context.deployment.get()
+        && !servers.has_other_nodes()
         && let Some((reason, hint)) = why_it_never_fires(trigger, servers)
     {
         let problem = format!("this trigger can never fire: {reason}");

@@ -288,7 +288,12 @@ impl Simulation {
         match effect {
             Effect::Send(_) => unreachable!("the caller sends messages"),
             Effect::Disconnect(peer) => self.close_connection(node, peer, cause),
+            Effect::Reply(_, reply) if self.lifecycle.checking == Some(node) => {
+                self.end_check(node, &reply, cause);
+            }
             Effect::Reply(token, reply) => self.send_reply(node, token, reply, cause),
+            // The roles in a server's log must not count as those of the service beside it.
+            Effect::Claim(..) if self.options.is_server_beside_others(node) => {}
             Effect::Claim(group, claim) => {
                 self.track_claim(node, group, claim);
                 // Checkers judge only honest nodes.
@@ -356,8 +361,10 @@ impl Simulation {
         }
 
         self.with_cause(cause, |simulation| simulation.stop_node(node, stop, None));
+        // A check whose host has ended will not answer.
+        self.lifecycle.checking.take_if(|checking| *checking == node);
 
-        if self.options.host.is_supervised {
+        if self.options.is_supervised(node) {
             self.supervise(node);
         } else if self.lifecycle.is_in_recovery() && self.machines[node.index()].disk_has_failed {
             self.restart_at(node, self.now + OPERATOR_RESTART_DELAY);
@@ -389,9 +396,10 @@ impl Simulation {
         self.observer.count_coverage_point(point);
         self.record(cause, node, Fact::Covered(point));
 
+        let host = self.options.host;
         if self.lifecycle.is_setting_up() && point == SETUP_DONE {
             self.end_setup();
-        } else if self.options.host.has_processes && point == THREAD_STARVED {
+        } else if point == THREAD_STARVED && (host.has_processes || host.has_servers) {
             self.give_up_starved(node);
         } else if let Some(host) = node
             && point == RETURNED
@@ -410,7 +418,7 @@ impl Simulation {
 
         // A server may exit and restart harmlessly, so newer symptoms replace older ones until
         // there is a violation that disk damage does not explain.
-        if self.options.host.is_supervised
+        if self.options.is_supervised(node)
             && outcome.violations.iter().all(|(_, found)| found.damaged.is_some())
         {
             outcome.symptoms.remove(&node);

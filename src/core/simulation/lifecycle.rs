@@ -26,7 +26,7 @@ pub(super) struct Lifecycle {
     phase: Stage,
     /// The random faults that wait for the end of the set-up; `None` once the nodes are set up.
     deferred_faults: Option<Vec<ScheduleIndex>>,
-    /// The machine of the administrator, while it runs the command `check`.
+    /// The machine that runs the final check, while it does.
     pub checking: Option<NodeId>,
     has_ended: bool,
 }
@@ -110,16 +110,24 @@ impl Simulation {
         }
 
         self.start_client_machines();
-        for node in self.options.cluster.nodes() {
+        self.start_new_nodes();
+        if !self.options.host.has_setup {
+            self.start_clients();
+        }
+    }
+
+    /// Starts the nodes for the first time. Those beside real servers wait for their set-up.
+    fn start_new_nodes(&mut self) {
+        let first = match &self.options.deployment {
+            Some(servers) if self.lifecycle.is_setting_up() => servers.first_server(),
+            _ => NodeId(0),
+        };
+        for node in self.options.cluster.nodes().skip(first.index()) {
             // The first action of an earlier node may have triggered a fault that has cut the power
             // of this one, or has started it.
             if self.machines[node.index()].awaits_first_start() {
                 self.start_node(node);
             }
-        }
-
-        if !self.options.host.has_setup {
-            self.start_clients();
         }
     }
 
@@ -181,6 +189,7 @@ impl Simulation {
             self.observer.outcome.setup_end = Some(self.now);
             self.postpone_schedule(self.now.since(Instant::ZERO));
             self.plan_schedule();
+            self.start_new_nodes();
         }
 
         for index in faults {

@@ -90,7 +90,7 @@ pub(super) struct Observer {
     /// The servers whose logs do not show that they step down. Each is taken to lead until another
     /// one does.
     silent_leaders: Vec<NodeId>,
-    /// With real servers: the reader of notices, and the number of servers.
+    /// With a supervisor or a check: the reader of notices, and the number of nodes.
     notices: Option<(NoticeReader, usize)>,
 }
 
@@ -111,10 +111,8 @@ impl Observer {
 
         Self {
             silent_leaders: silent.map(|(server, ..)| server).collect(),
-            notices: options
-                .deployment
-                .as_ref()
-                .map(|servers| (NoticeReader::default(), servers.size())),
+            notices: (options.has_check() || !options.restart_delays.is_empty())
+                .then(|| (NoticeReader::default(), options.cluster.size())),
             trace: if is_traced { Trace::kept() } else { Trace::default() },
             interest: wanted.and(checkers.interest),
             usual_interest: wanted.and(checkers.interest),

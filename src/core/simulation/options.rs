@@ -8,6 +8,7 @@ use elara_base::node::script::FIRST_SCRIPT_FAULT;
 use elara_base::node::tap::Tap;
 use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::{Deployment, ServerKind};
 use elara_base::system::versions::Rollout;
@@ -35,6 +36,8 @@ pub struct SimulationOptions {
     pub host: HostProfile,
     /// The real servers, if the nodes are such.
     pub deployment: Option<Deployment>,
+    /// The nodes that a supervisor starts again after an exit, each with its delay.
+    pub restart_delays: SortedMap<NodeId, Duration>,
     /// The versions of the nodes.
     pub rollout: Rollout,
     /// The network.
@@ -104,6 +107,7 @@ impl Default for SimulationOptions {
             cluster: Topology::of_size(3),
             host: HostProfile::RUST_NODES,
             deployment: None,
+            restart_delays: SortedMap::new(),
             rollout: Rollout::None,
             network: NetworkOptions::default(),
             disk: DiskOptions::default(),
@@ -165,8 +169,31 @@ impl SimulationOptions {
         self.deployment.as_ref()?.kind_of(node)
     }
 
-    /// Whether the scenario has a command `check`, which tests its servers in the recovery phase.
+    /// The kind of host that runs this node. In a cluster with real servers beside other nodes, the
+    /// two differ.
+    pub(crate) fn host_of(&self, node: NodeId) -> HostProfile {
+        match self.server_kind(node) {
+            Some(_) => HostProfile::REAL_SERVERS,
+            None => HostProfile { has_servers: false, ..self.host },
+        }
+    }
+
+    /// Whether this node is a real server, in a cluster that also has other nodes.
+    pub(crate) fn is_server_beside_others(&self, node: NodeId) -> bool {
+        self.server_kind(node).is_some() && !self.host.is_black_box()
+    }
+
+    /// Whether a supervisor starts this node again after an exit.
+    pub(crate) fn is_supervised(&self, node: NodeId) -> bool {
+        self.restart_delays.contains_key(&node)
+    }
+
+    /// Whether the run has a final check, which tests the cluster in the recovery phase.
     pub(crate) fn has_check(&self) -> bool {
+        self.has_check_command() || self.cluster.check_host().is_some()
+    }
+
+    fn has_check_command(&self) -> bool {
         self.deployment.as_ref().is_some_and(|deployment| deployment.check.is_some())
     }
 
@@ -183,7 +210,7 @@ impl SimulationOptions {
     pub(super) fn administrators(&self) -> usize {
         let mut tasks =
             self.faults.iter().filter(|entry| entry.fault.needs_administrator()).count();
-        if self.has_check() {
+        if self.has_check_command() {
             tasks += 1;
         }
         tasks.clamp(1, ADMINISTRATORS_MAX)

@@ -22,9 +22,10 @@ use crate::{NO_CAUSE, QueuedEvent, Simulation};
 const SETUP_STARTS_MAX: u32 = 5;
 
 impl Simulation {
-    /// Adds and starts a machine for each client, if the clients are real programs.
+    /// Adds and starts a machine for each client and each administrator of real servers. Beside a
+    /// service, those of the clients stay idle.
     pub(super) fn start_client_machines(&mut self) {
-        if !self.options.host.has_client_programs {
+        if self.options.deployment.is_none() {
             return;
         }
 
@@ -98,11 +99,10 @@ impl Simulation {
         }
     }
 
-    /// Starts a server again that has ended by itself, after the delay of its kind. One that keeps
-    /// exiting during the set-up ends the run.
+    /// Starts a node again that has ended by itself, after the delay of its supervisor. A server
+    /// that keeps exiting during the set-up ends the run.
     pub(super) fn supervise(&mut self, node: NodeId) {
-        let kind = self.options.server_kind(node).expect("only servers are supervised");
-        self.restart_at(node, self.now + kind.restart);
+        self.restart_at(node, self.now + self.options.restart_delays[&node]);
 
         if self.machines[node.index()].incarnation >= SETUP_STARTS_MAX {
             self.give_up_setup("");

@@ -102,7 +102,7 @@ pub(crate) fn real_file(path: &Path) -> Option<PathBuf> {
     inputs::resolve(path).map(|path| inputs::real_path(&path))
 }
 
-fn in_shell(command: &str) -> Vec<String> {
+pub(crate) fn in_shell(command: &str) -> Vec<String> {
     ["/bin/sh", "-c", command].map(str::to_owned).into()
 }
 

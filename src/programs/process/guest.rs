@@ -23,7 +23,7 @@ use elara_linux::{
     Kernel, KernelTurn, Launch, OutputStream, Packet, PageCache, ProgramEnd, StartError,
     TimeAccount,
 };
-use elara_tcp::orphan::OrphanedConnection;
+use elara_tcp::orphan::{CarriesPacket, OrphanedConnection};
 
 use crate::assertions::{SdkLine, SdkReader};
 use crate::guest::interventions::Interventions;
@@ -41,7 +41,9 @@ pub(crate) type GuestContext<'a> = PartContext<'a, ProgramMessage, Timer>;
 pub(crate) const DELAY_MIN: Duration = Duration::from_micros(1);
 
 /// Takes the connections of the programs that have ended, from the memory of their machine.
-pub(crate) fn take_orphans(memory: Option<&PageCache>) -> Vec<Box<dyn Orphan<ProgramMessage>>> {
+pub(crate) fn take_orphans<M: CarriesPacket>(
+    memory: Option<&PageCache>,
+) -> Vec<Box<dyn Orphan<M>>> {
     memory.into_iter().flat_map(PageCache::take_orphans).map(OrphanedConnection::boxed).collect()
 }
 

@@ -33,12 +33,12 @@ impl ProgramHost {
     /// Creates the nodes of a run. The configuration must have their names.
     #[must_use]
     pub fn nodes(&self, config: &SystemConfig) -> Box<dyn Host> {
-        if let Some((deployment, clients)) = config.deployment() {
-            return servers::host(deployment, clients, config.has_linux_backoff());
+        if config.deployment().is_some() {
+            return servers::host(config);
         }
         // Without servers, the nodes are a service on tokio, or else Maelstrom programs.
         if !self.0.host.is_defined_by_workload {
-            return ProgramSettings::of_service(&config.text(PROGRAM), config).host();
+            return ProgramSettings::of_service(&config.text(PROGRAM), config).host(config);
         }
 
         let settings = ProgramSettings {
@@ -49,9 +49,10 @@ impl ProgramHost {
             service_delay: config.duration_range("service-delay"),
             decode_view: None,
             settings: None,
+            binary: None,
             has_linux_backoff: config.has_linux_backoff(),
         };
-        settings.host()
+        settings.host(config)
     }
 
     /// Creates the checkers of the programs of a run; without a workload, all that a run can have.
@@ -68,13 +69,9 @@ impl ProgramHost {
         }
 
         checkers.push(Box::new(AssertionsHold::default()));
-        checkers.push(Box::new(if host.is_supervised {
-            ExitChecker::of_servers()
-        } else {
-            ExitChecker::default()
-        }));
+        checkers.push(Box::new(ExitChecker::new(config)));
 
-        if host.is_black_box() {
+        if host.is_black_box() || deployment.is_some() {
             checkers.extend(of_servers(deployment));
         }
         // Replies are checked only if they follow a workload's protocol. Plain commands have none.

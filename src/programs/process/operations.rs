@@ -47,6 +47,8 @@ pub(crate) enum ServiceReport {
     },
     /// An effect that cannot leave its process.
     Unsupported,
+    /// The process of the clients beside a binary has ended with this code. Its shell says so.
+    ClientsEnded(u8),
 }
 
 /// The line for a reply. It also begins with a line break, because the service may have written a

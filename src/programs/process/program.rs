@@ -5,6 +5,7 @@
 //! simulated kernel.
 
 pub(crate) mod output;
+mod binary;
 mod routing;
 mod service;
 mod setup;
@@ -28,9 +29,10 @@ use elara_base::primitives::names::interned;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::LocalTime;
 use elara_base::system::SystemConfig;
+use elara_base::system::deployment::{CommandLine, Deployment};
 use elara_base::words::count_of;
 use elara_base::words::log_lines::masked;
-use elara_linux::{OutputStream, Packet, PageCache, ProgramEnd, StartError};
+use elara_linux::{Launch, OutputStream, Packet, PageCache, ProgramEnd, StartError};
 use elara_tcp::orphan::CarriesPacket;
 
 use crate::guest::{Guest, take_orphans};
@@ -38,6 +40,7 @@ use crate::names::NodeNames;
 pub use crate::program::service::PANIC_EXIT_CODE;
 use crate::program::setup::{FirstStages, Stage};
 use crate::protocol::{Message, Protocol, excerpt};
+use crate::servers::beside;
 use crate::services::Services;
 use crate::{command, worker};
 
@@ -64,6 +67,9 @@ pub struct ProgramSettings {
     pub decode_view: Option<DecodeView>,
     /// The values of a service's settings. It gets them with the message `init`.
     pub settings: Option<serde_json::Value>,
+    /// The main program of each node of a service, if that is its own binary. `command` then runs
+    /// beside it, for the clients.
+    pub binary: Option<CommandLine>,
     /// Whether their TCP backs off as on Linux.
     pub has_linux_backoff: bool,
 }
@@ -81,18 +87,24 @@ impl ProgramSettings {
             service_delay: Default::default(),
             decode_view: None,
             settings: None,
+            binary: None,
             has_linux_backoff: config.has_linux_backoff(),
         }
     }
 
-    /// The nodes of a run, each of which runs the program.
+    /// The nodes of a run. Each runs the program, unless it is a real server.
     #[must_use]
-    pub fn host(self) -> Box<dyn Host> {
+    pub fn host(self, config: &SystemConfig) -> Box<dyn Host> {
         let settings = Rc::new(self);
         let shared = Rc::default();
-        Box::new(NodeHost::with_kernel_hooks(move |id| {
-            Program::new(id, Rc::clone(&settings), Rc::clone(&shared))
-        }))
+        let own_config = Rc::new(config.clone());
+        let factory = move |id| {
+            Program::new(id, Rc::clone(&settings), Rc::clone(&own_config), Rc::clone(&shared))
+        };
+        match config.deployment() {
+            Some(_) => beside::host(config, |code| code(), factory),
+            None => Box::new(NodeHost::with_kernel_hooks(factory)),
+        }
     }
 }
 
@@ -137,6 +149,7 @@ impl SharedState {
 struct Program {
     id: NodeId,
     settings: Rc<ProgramSettings>,
+    config: Rc<SystemConfig>,
     shared: Rc<RefCell<SharedState>>,
     guest: Guest,
     stage: Rc<Cell<Stage>>,
@@ -156,6 +169,8 @@ struct Program {
     cancellations: SortedSet<u32>,
     /// Whether it has called `HostContext::exit`.
     has_announced_exit: bool,
+    /// The exit code of the process that runs the clients beside a binary, once it has ended.
+    exit_of_clients: Option<u8>,
 }
 
 /// A message between two programs.
@@ -233,10 +248,16 @@ pub(crate) enum Timer {
 }
 
 impl Program {
-    fn new(id: NodeId, settings: Rc<ProgramSettings>, shared: Rc<RefCell<SharedState>>) -> Self {
+    fn new(
+        id: NodeId,
+        settings: Rc<ProgramSettings>,
+        config: Rc<SystemConfig>,
+        shared: Rc<RefCell<SharedState>>,
+    ) -> Self {
         Self {
             id,
             settings,
+            config,
             shared,
             guest: Guest::default(),
             stage: Rc::default(),
@@ -248,6 +269,7 @@ impl Program {
             view: None,
             cancellations: SortedSet::new(),
             has_announced_exit: false,
+            exit_of_clients: None,
         }
     }
 
@@ -279,9 +301,37 @@ impl Program {
         if let Err(breach) = handled {
             return self.reject(&breach, ctx);
         }
-        if let Some(end) = turn.end.or_else(|| self.deadlock()) {
+        if let Some(bug) = self.bug_in_log(&turn.log) {
+            return self.crash(bug, ctx);
+        }
+        if let Some(end) = turn.end.or_else(|| self.end_of_clients()).or_else(|| self.deadlock()) {
             self.on_end(&end, ctx);
         }
+    }
+
+    /// The launch of its program, on a machine that knows the names of all others.
+    fn launch(&self, page_cache: PageCache, ctx: &Context<'_, Self>) -> Launch {
+        let servers = self.config.deployment().map(|(servers, _)| servers);
+        let name_of = |machine| match servers {
+            Some(servers) => servers.host_name(machine),
+            None => self.settings.names.name(machine),
+        };
+        let host_names = ctx.nodes().map(name_of).collect();
+
+        let mut launch =
+            command::launch_node(&self.settings.command, self.id, host_names, page_cache);
+        launch.aliases = servers.map(Deployment::aliases).unwrap_or_default();
+        launch.has_linux_backoff = self.settings.has_linux_backoff;
+        if worker::is_needed() {
+            launch.environment.push(format!("{}=1", worker::WORKER));
+        }
+        self.with_binary(launch)
+    }
+
+    /// The number of nodes that run the program.
+    fn program_count(&self) -> usize {
+        let servers = self.config.deployment().map_or(0, |(servers, _)| servers.server_count());
+        self.settings.names.0.len() - servers
     }
 
     /// Stops the node after its program has ended.
@@ -290,8 +340,7 @@ impl Program {
             return self.guest.shut_down(end, ctx);
         }
 
-        let nodes: Vec<String> = ctx.nodes().map(|node| self.settings.names.name(node)).collect();
-        let (mut crash, has_disk_error) = self.guest.finish(end, &nodes);
+        let (mut crash, has_disk_error) = self.guest.finish(end, &self.settings.names.0);
         // To exit is a correct reaction to a failed write or sync.
         if has_disk_error {
             return ctx.stop(interned(&format!("after a disk error, {}", crash.text)));
@@ -368,14 +417,7 @@ impl Node for Program {
         let page_cache = shared.page_caches.entry(self.id).or_default().clone();
         drop(shared);
 
-        let host_names = ctx.nodes().map(|node| self.settings.names.name(node)).collect();
-        let mut launch =
-            command::launch_node(&self.settings.command, self.id, host_names, page_cache);
-        launch.has_linux_backoff = self.settings.has_linux_backoff;
-        if worker::is_needed() {
-            launch.environment.push(format!("{}=1", worker::WORKER));
-        }
-        match Guest::start(launch, ctx) {
+        match Guest::start(self.launch(page_cache, ctx), ctx) {
             Ok(guest) => self.guest = guest,
             Err(StartError::Disk(error)) => {
                 return ctx.stop(interned(&format!("its files cannot be read: {error}")));

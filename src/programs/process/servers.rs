@@ -13,17 +13,19 @@
 //! - `check`: the command that must succeed after the faults. `forbid`: notices as violations.
 //! - `exceptions`: the uncaught exceptions of servers and clients.
 //! - [`checkers`]: the verdict of clients that are plain commands.
+//! - [`beside`]: the same servers in the cluster of a Rust test.
 //!
 //! An *administrator* is an extra client machine that runs the set-up, the check and an operator's
 //! commands. A *kind* is a set of servers with the same command.
 
+pub mod beside;
 mod check;
 pub mod checkers;
 mod client;
 mod exceptions;
 mod forbid;
 pub mod init;
-mod logs;
+pub(crate) mod logs;
 mod results;
 mod server;
 mod setup;
@@ -40,6 +42,7 @@ use elara_base::node::{Detached, Node, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::LocalTime;
+use elara_base::system::SystemConfig;
 use elara_base::system::deployment::{
     CHECK, CommandLine, Deployment, Placeholders, Readiness, ServerKind,
 };
@@ -53,23 +56,10 @@ use crate::servers::client::ClientProgram;
 use crate::servers::server::Server;
 use crate::servers::setup::Setup;
 
-/// The machines of a run with real servers and this many clients.
-pub(crate) fn host(
-    deployment: &Deployment,
-    clients: usize,
-    has_linux_backoff: bool,
-) -> Box<dyn Host> {
-    let cluster = ServerCluster { has_linux_backoff, ..ServerCluster::new(deployment, clients) };
-    let cluster = Rc::new(cluster);
-    let nodes = NodeHost::with_kernel_hooks(move |id| {
-        let cluster = Rc::clone(&cluster);
-        if id.index() < cluster.deployment.size() {
-            return ProgramNode::Server(Server::new(id, cluster));
-        }
-        let setup = (id == cluster.administrator).then(|| Setup::new(&cluster));
-        ProgramNode::Client(ClientProgram::new(id, cluster, setup))
-    });
-    Box::new(nodes)
+/// The machines of a run that has only real servers and their clients.
+pub(crate) fn host(config: &SystemConfig) -> Box<dyn Host> {
+    let cluster = Rc::new(ServerCluster::of(config));
+    Box::new(NodeHost::with_kernel_hooks(move |id| ProgramNode::new(id, &cluster)))
 }
 
 /// Checks before a run that the folder and the programs of all commands exist.
@@ -197,6 +187,12 @@ impl ServerCluster {
         }
     }
 
+    /// The servers and the clients of a run.
+    fn of(config: &SystemConfig) -> Self {
+        let (deployment, clients) = config.deployment().expect("the run has servers");
+        Self { has_linux_backoff: config.has_linux_backoff(), ..Self::new(deployment, clients) }
+    }
+
     /// Notes that a server has a new kernel, which knows no connections.
     fn note_start(&self, server: NodeId) {
         let restarts = &mut self.state.borrow_mut().restarts;
@@ -250,9 +246,7 @@ impl ServerCluster {
         let folder = Path::new(".");
         let launch = command::launch(&fill(&line.run), folder, &variables.collect::<Vec<_>>());
 
-        // Each server also has the name of its kind as a host name.
-        let aliases =
-            self.deployment.nodes().map(|(id, kind, _)| (id, kind.name.clone())).collect();
+        let aliases = self.deployment.aliases();
         let has_linux_backoff = self.has_linux_backoff;
         let launch = Launch { aliases, date: self.deployment.date, has_linux_backoff, ..launch };
         command::on_node(launch, ctx.id(), self.host_names(ctx), page_cache)
@@ -267,6 +261,22 @@ enum ProgramNode {
 }
 
 impl ProgramNode {
+    fn new(id: NodeId, cluster: &Rc<ServerCluster>) -> Self {
+        if cluster.deployment.kind_of(id).is_some() {
+            return Self::Server(Server::new(id, Rc::clone(cluster)));
+        }
+        let setup = (id == cluster.administrator).then(|| Setup::new(cluster));
+        Self::Client(ClientProgram::new(id, Rc::clone(cluster), setup))
+    }
+
+    fn cluster(&self) -> &ServerCluster {
+        match self {
+            Self::Server(server) => &server.cluster,
+            Self::Client(client) => &client.cluster,
+            Self::Check(check) => &check.cluster,
+        }
+    }
+
     fn guest(&mut self) -> &mut Guest {
         match self {
             Self::Server(server) => &mut server.guest,
@@ -373,23 +383,18 @@ impl KernelHooks<Self> for ProgramNode {
     }
 
     fn take_orphans(&mut self, machine: NodeId) -> Vec<Box<dyn Orphan<ProgramMessage>>> {
-        let cluster = match self {
-            Self::Server(server) => &server.cluster,
-            Self::Client(client) => &client.cluster,
-            Self::Check(check) => &check.cluster,
-        };
-        take_orphans(cluster.state.borrow().page_caches.get(&machine))
+        take_orphans(self.cluster().state.borrow().page_caches.get(&machine))
     }
 
     fn symptoms(&self, now: LocalTime) -> Option<Symptoms> {
-        let (mut symptoms, cluster) = match self {
-            Self::Server(server) => (server.symptoms(now)?, &server.cluster),
-            Self::Client(client) => (client.symptoms()?, &client.cluster),
-            Self::Check(check) => (check.symptoms.clone()?, &check.cluster),
+        let mut symptoms = match self {
+            Self::Server(server) => server.symptoms(now)?,
+            Self::Client(client) => client.symptoms()?,
+            Self::Check(check) => check.symptoms.clone()?,
         };
 
         if symptoms.standard_error.iter().any(|line| reports_missing_program(line)) {
-            symptoms.hint = install_hint(&cluster.deployment).unwrap_or(symptoms.hint);
+            symptoms.hint = install_hint(&self.cluster().deployment).unwrap_or(symptoms.hint);
         }
         Some(symptoms)
     }

@@ -43,7 +43,7 @@ impl Resolver {
 
     pub(crate) fn look_up(&mut self, name: &str) -> Result<IpAddr, LookupError> {
         let Self { process, delay } = self;
-        let first = resolve(name, process.host.config.node_names()).ok_or(LookupError::Unknown)?;
+        let first = resolve(name, &process.host.config).ok_or(LookupError::Unknown)?;
         let host = process.network().host;
         let is_name = !first.is_loopback() && name.parse::<IpAddr>().is_err();
         let Some(peer) = host.node_at(first).filter(|_| is_name) else { return Ok(first) };

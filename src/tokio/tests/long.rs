@@ -11,6 +11,8 @@
 
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod backoff;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod check;
 #[allow(dead_code, reason = "the fast tests use the rest")]
 mod common;
 #[cfg(target_os = "linux")]
@@ -23,6 +25,8 @@ mod durability;
 mod every_fault;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod files;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod servers;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod socket_calls;
 #[cfg(target_os = "linux")]

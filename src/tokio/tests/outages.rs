@@ -285,10 +285,10 @@ fn a_traced_service_has_each_error_or_says_that_it_cannot() {
     let slow = format!("faults=[{}]", error("n1", "lookup-slow"));
     for change in [&slow, "network.new-addresses=true", r#"nemesis={"swarm": ["lookup-stale"]}"#] {
         let failure = failure_of(|| drop(observers().set(change).scenario()));
-        assert!(failure.contains("needs an async service that is not traced"), "{failure}");
+        assert!(failure.contains("needs an async service in process"), "{failure}");
     }
     let not_tested = elara_run::not_tested(&observers().scenario());
-    let line = "slow look-ups and new addresses: traced nodes cannot have these";
+    let line = "slow look-ups and new addresses: traced nodes and real servers cannot";
     assert!(not_tested.iter().any(|omission| omission.to_string() == line), "{not_tested:?}");
 }
 

@@ -25,11 +25,15 @@ const SEEDS: u64 = 48;
 const TICK: Duration = Duration::from_millis(100);
 
 /// The methods that state nothing, but begin or run a test.
-const NO_STATEMENTS: [&str; 6] = ["of", "new", "service", "scenario", "expect_ok", "expect_ok_for"];
+const NO_STATEMENTS: [&str; 7] =
+    ["of", "new", "service", "binary", "scenario", "expect_ok", "expect_ok_for"];
 
 /// The statements that act on the code of the nodes or on the text of reports. No scenario has a
 /// key that could override them, and other tests hold their effects.
-const BESIDE_SCENARIOS: [&str; 11] = [
+const BESIDE_SCENARIOS: [&str; 14] = [
+    "server",
+    "check",
+    "supervised",
     "shares",
     "message_size",
     "show_message",
@@ -673,7 +677,10 @@ fn each_method_of_the_builders_has_a_row() {
         include_str!("../../builder/nodes.rs"),
         include_str!("../../builder/cluster_methods.rs"),
         include_str!("../cluster.rs"),
+        include_str!("../check.rs"),
         include_str!("../portable.rs"),
+        include_str!("../servers.rs"),
+        include_str!("../traced/binary.rs"),
         include_str!("../traced.rs"),
     ];
 

@@ -237,6 +237,21 @@ impl<M: Message> NodeHost<M> {
         let processes = Box::new(Processes::new(move |node, _| factory(node)).with_kernel_hooks());
         Self::of_kinds(vec![processes], Vec::new(), MessageTraits::of_trait())
     }
+
+    /// Lets the machines before `end` run nodes of a second kind, which has [`KernelHooks`].
+    #[must_use]
+    pub fn with_first_nodes<N>(
+        mut self,
+        end: NodeId,
+        factory: impl Fn(NodeId) -> N + 'static,
+    ) -> Self
+    where
+        N: Node<Message = M> + KernelHooks<N>,
+    {
+        self.kind_of = vec![self.kinds.len(); end.index()];
+        self.kinds.push(Box::new(Processes::new(move |node, _| factory(node)).with_kernel_hooks()));
+        self
+    }
 }
 
 impl<M: fmt::Debug> NodeHost<M> {

@@ -3,6 +3,9 @@
 //!
 //! The servers are the nodes of the cluster, ordered by kind. Each client and each administrator
 //! has its own machine, which gets no faults. These machines have the ids after those of the nodes.
+//!
+//! The servers may also run *beside* the hosts of a Rust test. Then they are the last nodes, and
+//! only the administrators run programs.
 
 mod template;
 
@@ -16,6 +19,9 @@ pub use crate::system::deployment::template::{PLACEHOLDERS, Placeholders};
 
 /// The request that makes an administrator run [`Deployment::check`], and the name of its checker.
 pub const CHECK: &str = "check";
+
+/// The coverage point of a check that has succeeded.
+pub const CHECK_SUCCEEDED: &str = "check.succeeded";
 
 /// The name of the capture that tells apart the groups in one log, such as shards.
 pub const GROUP_CAPTURE: &str = "group";
@@ -37,6 +43,8 @@ pub struct Deployment {
     pub folder: String,
     /// The kinds of servers; at least one. Clients are assigned to the servers of the first.
     pub servers: Vec<ServerKind>,
+    /// The names of all nodes, if the servers run beside others. Otherwise it is empty.
+    pub node_names: Vec<String>,
     /// A command that runs when all servers are ready, until it succeeds. Clients and faults wait
     /// for it.
     pub setup: Option<String>,
@@ -177,30 +185,71 @@ pub enum Readiness {
 }
 
 impl Deployment {
+    /// The same servers as the last nodes of a cluster with these names.
+    #[must_use]
+    pub fn among(&self, node_names: &[String]) -> Self {
+        assert!(self.server_count() <= node_names.len(), "each server is a node");
+        Self { node_names: node_names.to_vec(), ..self.clone() }
+    }
+
+    /// Whether the servers run beside other nodes.
+    #[must_use]
+    pub fn has_other_nodes(&self) -> bool {
+        self.server_count() < self.size()
+    }
+
     /// The number of servers of all kinds.
     #[must_use]
-    pub fn size(&self) -> usize {
+    pub fn server_count(&self) -> usize {
         self.servers.iter().map(|kind| kind.count as usize).sum()
+    }
+
+    /// The number of nodes: the servers, and any others.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.server_count().max(self.node_names.len())
+    }
+
+    /// The first server. The other nodes have the lower ids.
+    #[must_use]
+    pub fn first_server(&self) -> NodeId {
+        NodeId((self.size() - self.server_count()) as u32)
+    }
+
+    /// The second host name of each server: that of its kind.
+    #[must_use]
+    pub fn aliases(&self) -> Vec<(NodeId, String)> {
+        self.nodes().map(|(id, kind, _)| (id, kind.name.clone())).collect()
     }
 
     /// Each server, in order, with its kind and its number within the kind, from 1.
     pub fn nodes(&self) -> impl Iterator<Item = (NodeId, &ServerKind, u32)> {
         let servers =
             self.servers.iter().flat_map(|kind| (1..=kind.count).map(move |number| (kind, number)));
-        (0..).zip(servers).map(|(id, (kind, number))| (NodeId(id), kind, number))
+        (self.first_server().0..)
+            .zip(servers)
+            .map(|(id, (kind, number))| (NodeId(id), kind, number))
     }
 
-    /// The kind of a server; `None` for the machine of a client.
+    /// The kind of a server and its number within the kind; `None` for any other machine.
+    fn server(&self, machine: NodeId) -> Option<(&ServerKind, u32)> {
+        self.nodes().find(|(id, ..)| *id == machine).map(|(_, kind, number)| (kind, number))
+    }
+
+    /// The kind of a server; `None` for any other machine.
     #[must_use]
     pub fn kind_of(&self, machine: NodeId) -> Option<&ServerKind> {
-        self.nodes().nth(machine.index()).map(|(_, kind, _)| kind)
+        self.server(machine).map(|(kind, _)| kind)
     }
 
     /// The host name of a server, such as `etcd2`, or of the machine of a client, such as `c0`.
     #[must_use]
     pub fn host_name(&self, machine: NodeId) -> String {
-        match self.nodes().nth(machine.index()) {
-            Some((_, kind, number)) => format!("{}{number}", kind.name),
+        if let Some(name) = self.node_names.get(machine.index()) {
+            return name.clone();
+        }
+        match self.server(machine) {
+            Some((kind, number)) => format!("{}{number}", kind.name),
             // The machines of clients are numbered after those of the servers.
             None => format!("c{}", machine.index() - self.size()),
         }

@@ -31,6 +31,8 @@ pub struct HostProfile {
     /// reach the nodes over their own connections, not with elara's requests. Scenarios of such a
     /// host have the keys `servers` and `clients`.
     pub has_client_programs: bool,
+    /// Whether some or all of the nodes are real servers, with a supervisor and an administrator.
+    pub has_servers: bool,
     /// Whether clients and random faults wait until a node has reached the coverage point
     /// [`SETUP_DONE`](super::SETUP_DONE).
     pub has_setup: bool,
@@ -78,6 +80,7 @@ impl HostProfile {
         has_tcp: false,
         has_tasks: false,
         has_client_programs: false,
+        has_servers: false,
         has_setup: false,
         is_supervised: false,
         is_defined_by_workload: false,
@@ -92,6 +95,7 @@ impl HostProfile {
         has_tcp: true,
         has_tasks: true,
         has_client_programs: false,
+        has_servers: false,
         has_setup: false,
         is_supervised: false,
         is_defined_by_workload: false,
@@ -106,6 +110,7 @@ impl HostProfile {
         has_tcp: true,
         has_tasks: true,
         has_client_programs: false,
+        has_servers: false,
         has_setup: false,
         is_supervised: false,
         is_defined_by_workload: false,
@@ -120,6 +125,7 @@ impl HostProfile {
         has_tcp: false,
         has_tasks: false,
         has_client_programs: false,
+        has_servers: false,
         has_setup: true,
         is_supervised: false,
         is_defined_by_workload: true,
@@ -134,11 +140,18 @@ impl HostProfile {
         has_tcp: true,
         has_tasks: false,
         has_client_programs: true,
+        has_servers: true,
         has_setup: true,
         is_supervised: true,
         is_defined_by_workload: true,
         first_node_number: Some(0),
     };
+
+    /// The same host, with real servers beside its nodes.
+    #[must_use]
+    pub const fn with_servers(self) -> Self {
+        Self { cost: RunCost::SlowStart, has_servers: true, has_setup: true, ..self }
+    }
 
     /// Whether an event takes far longer than a function call.
     #[must_use]
@@ -169,7 +182,7 @@ impl HostProfile {
     /// Whether a node can restart at a new address. elara's kernel has fixed ones.
     #[must_use]
     pub const fn can_change_addresses(self) -> bool {
-        self.has_tcp && !self.has_processes
+        self.has_tcp && !self.has_processes && !self.has_servers
     }
 
     /// Whether a scheduler can choose the order of messages and timers. With TCP or processes,
@@ -185,11 +198,12 @@ impl HostProfile {
     pub const fn can_have(self, kind: FaultKind) -> bool {
         match kind {
             FaultKind::ResetConnections | FaultKind::NetworkError => self.may_have_tcp(),
-            FaultKind::PauseProcess | FaultKind::PauseThread => self.has_processes,
-            // Either may end the main process, and only a supervisor starts that again.
-            FaultKind::KillProcess | FaultKind::Execute => self.is_supervised,
-            // The command runs on the administrator's machine.
-            FaultKind::Administer => self.has_client_programs,
+            FaultKind::PauseProcess | FaultKind::PauseThread => {
+                self.has_processes || self.has_servers
+            }
+            // The first two may end the main process, and only a supervisor starts that again. The
+            // last runs on the administrator's machine.
+            FaultKind::KillProcess | FaultKind::Execute | FaultKind::Administer => self.has_servers,
             // A node asks for them through `Machine`, so it must be linked with elara.
             FaultKind::FaultPoint => self.has_tasks || !self.has_processes,
             // elara must own the future of the handler.

@@ -57,7 +57,7 @@ pub enum Fault {
     /// can get this.
     AcceptError,
     /// A host restarts at a new address, as a container does, and look-ups may give the old one for
-    /// a while. Only async services that are not traced can get this.
+    /// a while. Only async services that are not traced, and have no real server, can get this.
     NewAddress,
 }
 

@@ -175,7 +175,9 @@ impl Subject for ScenarioSubject<'_> {
     /// For a real program, that takes a further run.
     fn place(&self, operation: usize) -> Option<String> {
         let OperationMoment { node, caller, .. } = self.moments[operation];
-        let Some(programs) = self.trials.system.programs() else {
+        let is_server = self.scenario.servers().is_some_and(|all| all.kind_of(node).is_some());
+        let is_program = self.scenario.host().has_processes || is_server;
+        let (true, Some(programs)) = (is_program, self.trials.system.programs()) else {
             // An async node's files call the disk later, from elara's code, so that caller is
             // useless.
             let is_async = |file: &str| file.contains("src/tokio/") || file.contains("elara-tokio");

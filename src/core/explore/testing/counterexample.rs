@@ -120,8 +120,8 @@ fn shrink_within(
         stop: &|| start.elapsed() >= budget.time,
         ..ShrinkOptions::default()
     };
-    // Each run of real servers takes seconds, and a test shows no progress.
-    let effort = if scenario.host().has_slow_start() { Effort::Brief } else { Effort::Whole };
+    // Each run with programs as clients takes seconds, and a test shows no progress.
+    let effort = if scenario.host().has_client_programs { Effort::Brief } else { Effort::Whole };
 
     let smallest = SmallestFailure::of_run(system, scenario, run, options, effort)?;
     Counterexample::of(system, scenario, run, smallest, options)
@@ -205,6 +205,8 @@ pub(super) fn replay_hint(system: &dyn System, record: &Scenario, file: &str) ->
     let description = system.description();
     let is_plain = system.invariants().is_empty()
         && description.other_hosts.is_empty()
+        && description.binary.is_none()
+        && description.restart.is_none()
         && description.ablations.is_empty()
         && description.fault_points.is_empty()
         && !description.survives_fault(Fault::Cancellation)

@@ -313,7 +313,8 @@ pub fn check_network_error(json: &Json, error: NetworkError, context: &Context<'
     if host.can_have_error(error) {
         Ok(())
     } else if host.may_have_tcp() {
-        let problem = format!("`{}` needs an async service that is not traced", error.name());
+        let problem =
+            format!("`{}` needs an async service in process, without servers", error.name());
         Err(Problem::at(json, problem).hint("use `lookup-fails`"))
     } else {
         let problem = "`network-error` needs nodes with TCP connections";

@@ -144,10 +144,6 @@ fn read_kinds(json: &Json, context: &Context<'_>) -> Decoded<Vec<ServerKind>> {
         let problem = format!("there are {} servers", deployment.size());
         return Err(Problem::at(json, problem).hint(format!("declare 1 to {SERVERS_MAX}")));
     }
-    if deployment.servers.iter().all(|kind| kind.is_spared) {
-        let hint = "leave `spared` out for one; for a run without faults, write \"faults\": []";
-        return Err(Problem::at(json, "all kinds of servers are spared").hint(hint));
-    }
 
     // Host names ignore case, and a target may name a kind in the place of a server.
     let mut names = Topology::of_servers(&deployment).names;

@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use elara_base::history::{Function, Operation, Phrases, Value, functions};
 use elara_base::node::host::Input;
+use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::primitives::time::nanos;
-use elara_base::system::deployment::CHECK;
+use elara_base::system::deployment::{CHECK, CHECK_SUCCEEDED};
 use elara_base::trace::{CommandEnd, Fact};
+use elara_base::words::log_lines::masked;
 
 use crate::Simulation;
 use crate::client::Client;
@@ -34,7 +36,7 @@ impl Simulation {
     /// The index of a free administrator, an extra client that sends membership changes and runs an
     /// operator's commands. `None` if all are busy, as they are during the set-up of servers.
     pub(super) fn idle_administrator(&self) -> Option<usize> {
-        if self.options.host.has_client_programs && self.lifecycle.is_setting_up() {
+        if self.options.deployment.is_some() && self.lifecycle.is_setting_up() {
             return None;
         }
 
@@ -83,10 +85,7 @@ impl Simulation {
     /// Runs an operator's command against this server, on the machine of an extra client. The reply
     /// token carries the id of the fault, so that `take_command_result` recognizes the result.
     pub(super) fn administer(&mut self, fault_id: FaultId, command: &str, server: NodeId) {
-        assert!(
-            self.options.host.has_client_programs,
-            "only real servers have machines for commands"
-        );
+        assert!(self.options.deployment.is_some(), "only real servers have machines for commands");
 
         let administrator = self.assign_administrator(fault_id);
         // A command that may be given up need not succeed.
@@ -103,9 +102,9 @@ impl Simulation {
         self.deliver_input(machine, self.cause, Input::Invocation(server, Box::new(request)));
     }
 
-    /// Starts the scenario's command `check`, if it has one, on the machine of an extra client. Its
-    /// argument is its time limit, in nanoseconds. The reply is recognized by that machine,
-    /// so the ids of the request are just 0.
+    /// Starts the final check, if there is one: that of a Rust test on its host, and a command on
+    /// the machine of an extra client. Its argument is its time limit, in nanoseconds. The reply is
+    /// recognized by that machine, so the ids of the request are just 0.
     pub(crate) fn begin_check(&mut self, limit: Duration) {
         if !self.options.has_check() {
             return;
@@ -113,15 +112,45 @@ impl Simulation {
 
         // If commands that never end occupy all administrators, the check replaces one of them.
         let administrator = self.idle_administrator().unwrap_or(self.clients.len() - 1);
-        let machine = self.clients.machine(administrator);
-        let request = Request {
+        let host = self.options.cluster.check_host();
+        let machine = host.unwrap_or_else(|| self.clients.machine(administrator));
+        let request = Box::new(Request {
             id: RequestId { session: 0, sequence: 0 },
             operation: Operation::new(CHECK, Value::Nil, nanos(limit) as i64),
             token: ReplyToken { client: machine.0, attempt: 0 },
-        };
+        });
 
-        self.lifecycle.checking = Some(machine);
-        self.deliver_input(machine, self.cause, Input::Invocation(NodeId(0), Box::new(request)));
+        // A host that is down has failed the test already.
+        if self.machines[machine.index()].is_up {
+            self.lifecycle.checking = Some(machine);
+            let input = match host {
+                Some(_) => Input::Request(request),
+                None => Input::Invocation(NodeId(0), request),
+            };
+            self.deliver_input(machine, self.cause, input);
+        }
+    }
+
+    /// Records the result of a Rust test's check. It is a list of whether it has succeeded, and the
+    /// error of its last attempt that has failed.
+    pub(crate) fn end_check(&mut self, host: NodeId, reply: &Reply, cause: u64) {
+        self.lifecycle.checking = None;
+        let Reply::Ok { value: Value::List(result), .. } = reply else {
+            unreachable!("the host of a check sends only its result")
+        };
+        let has_succeeded = result[0] == Value::Int(1);
+
+        if let Value::Text(error) = &result[1] {
+            let kind = if has_succeeded { IncidentKind::RetriedCheck } else { IncidentKind::Check };
+            let signature = masked(error, &self.options.cluster.names);
+            let incident = Incident::new(kind, error.to_string(), signature);
+            self.record(cause, Some(host), Fact::Incident(Box::new(incident)));
+        }
+        if has_succeeded {
+            self.reach_coverage_point(Some(host), cause, CHECK_SUCCEEDED);
+        } else {
+            self.recovery.on_check_failed();
+        }
     }
 
     /// Records the result of the command of an `administer` fault. Returns false if the reply

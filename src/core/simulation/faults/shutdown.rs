@@ -68,7 +68,7 @@ impl Simulation {
         let Some(cause) = self.cause_of_stop(node, incarnation) else { return };
         if self.is_shutdown_excused(node) {
             self.reach_coverage_point(Some(node), cause, STOP_EXCUSED);
-        } else if self.options.host.is_supervised || self.options.host.has_tasks {
+        } else if self.options.host.has_servers || self.options.host.has_tasks {
             let text = "it still runs at the end of its grace".to_owned();
             let incident = Incident::new(IncidentKind::Overdue, text.clone(), text);
             self.record(cause, Some(node), Fact::Incident(Box::new(incident)));
@@ -102,7 +102,7 @@ impl Simulation {
         // A node may have exited because of a fault that is long over.
         let is_missing = |other: &SimulatedMachine| !other.is_up && other.stopped_by != Some(fault);
         let lacks_peer = machine.has_communicated && self.machines.iter().any(is_missing);
-        self.options.host.has_tasks && !has_other_fault && !lacks_peer
+        self.options.host_of(node).has_tasks && !has_other_fault && !lacks_peer
     }
 
     /// Whether this is the failed shutdown of an async service, and a fault explains it. None
@@ -112,7 +112,7 @@ impl Simulation {
     }
 
     fn is_shutdown_excused(&self, node: NodeId) -> bool {
-        self.options.host.has_tasks
+        self.options.host_of(node).has_tasks
             && self.machines[node.index()].stopping.is_some()
             && !self.is_shutdown_judged(node)
     }

@@ -73,6 +73,10 @@ impl Simulation {
         }
         nodes.sort_unstable();
         nodes.dedup();
+        // Real servers and the nodes beside them do not have the same faults.
+        if self.options.deployment.is_some() {
+            nodes.retain(|node| self.options.host_of(*node).can_have(fault.kind()));
+        }
         // The reader of scenarios rejects the name of a store here, but a role may stand for one.
         if fault.traits().halts_nodes() {
             nodes.retain(|node| cluster.host_role(*node) != Some(HostRole::Store));
@@ -114,6 +118,10 @@ impl Simulation {
         // A power failure that has waited for the unsynced data of some nodes hits those.
         if let Some(nodes) = self.faults.aimed.get(&index) {
             return nodes.contains(&node);
+        }
+
+        if self.options.deployment.is_some() && !self.options.host_of(node).can_have(fault.kind()) {
+            return false;
         }
 
         let machine = &self.machines[node.index()];
@@ -315,7 +323,8 @@ impl Simulation {
     /// Whether the target `follower` can mean this node. If some kinds of servers elect leaders, a
     /// server of another kind, such as an application, is not a follower.
     pub(super) fn may_follow(&self, node: NodeId) -> bool {
-        let Some(deployment) = &self.options.deployment else { return self.leader() != Some(node) };
+        let servers = self.options.deployment.as_ref().filter(|servers| !servers.has_other_nodes());
+        let Some(deployment) = servers else { return self.leader() != Some(node) };
         let elects = |kind: &ServerKind| kind.logs_role(Role::Leader);
         !self.leads(node)
             && (deployment.kind_of(node).is_some_and(elects)

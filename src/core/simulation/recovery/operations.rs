@@ -163,7 +163,7 @@ impl Simulation {
         let must_answer = |node: &NodeId| {
             // A supervisor restarts a server that is down.
             let is_or_will_be_up =
-                self.machines[node.index()].is_up || self.options.host.is_supervised;
+                self.machines[node.index()].is_up || self.options.is_supervised(*node);
             is_or_will_be_up && core.is_none_or(|core| core.contains(node))
         };
         let nodes = if reads_every_node {

@@ -89,6 +89,8 @@ pub struct Topology {
     pub spared: Vec<NodeId>,
     /// The roles of the last nodes, which are the system's [other hosts](OtherHost).
     pub other_hosts: Vec<HostRole>,
+    /// The kinds of the real servers among the other hosts.
+    pub server_kinds: Vec<Region>,
     /// The nodes that have a twin. The twins follow the members, in this order.
     pub twinned: Vec<NodeId>,
 }
@@ -116,7 +118,8 @@ impl Topology {
             Region { name: kind.name.clone(), nodes: nodes.map(|(node, ..)| node).collect() }
         });
 
-        let names = deployment.nodes().map(|(node, ..)| deployment.host_name(node)).collect();
+        let names =
+            (0..deployment.size() as u32).map(|id| deployment.host_name(NodeId(id))).collect();
         let spared = deployment.nodes().filter(|(_, kind, _)| kind.is_spared);
         let spared = spared.map(|(node, ..)| node).collect();
         Self { names, spared, kinds: kinds.collect(), ..Self::default() }
@@ -210,8 +213,15 @@ impl Topology {
     /// Appends the hosts that are not members of the cluster, such as a proxy.
     pub fn add_other_hosts(&mut self, hosts: &[OtherHost]) {
         for host in hosts {
+            let node = NodeId(self.size() as u32);
             if host.role != HostRole::Exposed {
-                self.spared.push(NodeId(self.size() as u32));
+                self.spared.push(node);
+            }
+            if let Some(name) = host.server_kind {
+                match self.server_kinds.last_mut() {
+                    Some(kind) if kind.name == name => kind.nodes.push(node),
+                    _ => self.server_kinds.push(Region { name: name.into(), nodes: vec![node] }),
+                }
             }
             self.names.push(host.name.to_owned());
             self.other_hosts.push(host.role);
@@ -224,6 +234,17 @@ impl Topology {
     pub fn host_role(&self, node: NodeId) -> Option<HostRole> {
         let position = node.index().checked_sub(self.size() - self.other_hosts.len())?;
         self.other_hosts.get(position).copied()
+    }
+
+    /// The kinds that a target can name.
+    pub fn named_kinds(&self) -> impl Iterator<Item = &Region> + Clone {
+        self.kinds.iter().chain(&self.server_kinds)
+    }
+
+    /// The host that runs the final check of a Rust test.
+    #[must_use]
+    pub fn check_host(&self) -> Option<NodeId> {
+        self.nodes().find(|node| self.host_role(*node) == Some(HostRole::Check))
     }
 
     /// The hosts that are stores, in order.
@@ -271,7 +292,7 @@ impl Topology {
     #[must_use]
     pub fn link_ends(&self) -> Vec<NodeId> {
         let has_exposed_links = |node: &NodeId| match self.host_role(*node) {
-            Some(role) => role != HostRole::Script,
+            Some(role) => !matches!(role, HostRole::Script | HostRole::Check),
             None => !self.spared.contains(node),
         };
         self.nodes().filter(has_exposed_links).collect()

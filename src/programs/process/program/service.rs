@@ -64,6 +64,7 @@ impl Program {
                     let result = InterventionResult::Cancelled { request, nth };
                     ctx.machine().report_intervention(fault, result);
                 }
+                ServiceReport::ClientsEnded(code) => self.exit_of_clients = Some(code),
                 ServiceReport::Unsupported => Mistake::raise(UNSUPPORTED.to_owned()),
             }
         } else {
@@ -121,10 +122,13 @@ impl Program {
     }
 
     /// The kind of the incident for the end of a service. A fault may explain that its shutdown
-    /// fails, but not that it panics.
+    /// fails, and a supervisor starts it again after an error. Neither excuses a panic.
     pub(super) fn kind_of_end(&self, end: &ProgramEnd) -> IncidentKind {
-        let has_failed = matches!(end, ProgramEnd::Exit(code) if *code != PANIC_EXIT_CODE);
-        if has_failed && self.guest.is_shutdown(end) {
+        let has_failed = matches!(end, ProgramEnd::Exit(code) if *code != PANIC_EXIT_CODE)
+            && end.crash_signal().is_none()
+            && self.end_of_clients().is_none();
+        let is_supervised = self.config.restart_delay(self.id).is_some();
+        if has_failed && (self.guest.is_shutdown(end) || is_supervised) {
             IncidentKind::Exit
         } else {
             IncidentKind::Crash
@@ -134,7 +138,8 @@ impl Program {
     /// Ends the run with an error if the process has exited before it became a node. None of the
     /// service has run then, so it is not to blame. `how` is a clause about that end.
     pub(super) fn check_start(&self, end: &ProgramEnd, how: &str) {
-        if self.stage.get() == Stage::InitSent && matches!(end, ProgramEnd::Exit(_)) {
+        let is_of_test = self.binary().is_none() || self.exit_of_clients.is_some();
+        if self.stage.get() == Stage::InitSent && is_of_test && matches!(end, ProgramEnd::Exit(_)) {
             let how = if end.is_success() { "the test has ended" } else { how };
             Mistake::raise(format!("{NOT_REACHED}. In that process, {how}"));
         }

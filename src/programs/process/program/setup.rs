@@ -75,11 +75,10 @@ pub(super) fn is_setup_client(name: &str) -> bool {
 impl Program {
     pub(super) fn send_init(&mut self, ctx: &mut Context<'_, Self>) {
         let names = &self.settings.names;
-        let all: Vec<String> = ctx.nodes().map(|node| names.name(node)).collect();
         let mut body = json!({
             "type": "init",
             "node_id": names.name(ctx.id()),
-            "node_ids": all,
+            "node_ids": *names.0,
             "msg_id": 1,
         });
         if let Some(settings) = &self.settings.settings {
@@ -160,7 +159,7 @@ impl Program {
             "only an answer sets the timer"
         );
 
-        if !self.shared.borrow().first_stages.have_all_reached(stage, ctx.cluster_size()) {
+        if !self.shared.borrow().first_stages.have_all_reached(stage, self.program_count()) {
             let wait = (2 * waited).min(POLL_INTERVAL_MAX);
             ctx.set_timer(Timer::Setup(wait), wait);
         } else if stage == Stage::InitAnswered {

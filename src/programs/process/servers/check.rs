@@ -1,4 +1,4 @@
-//! The key `check`: a command that an administrator repeats after the faults, and its checker.
+//! The key `check`: a command that an administrator repeats after the faults.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -7,21 +7,15 @@ use elara_base::history::Value;
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::node::{Reply, ReplyToken, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::text::Text;
-use elara_base::primitives::time::{Instant, LocalTime};
-use elara_base::system::deployment::{CHECK, CommandLine};
-use elara_base::trace::{Event, Fact, Interest, Stage};
+use elara_base::primitives::time::LocalTime;
+use elara_base::system::deployment::{CHECK_SUCCEEDED, CommandLine};
 use elara_base::words::format_duration;
-use elara_checkers::{Checker, Property, RecoveryPhase, Verdict, Violation, ViolationKind, When};
 use elara_linux::{StartError, TimeAccount};
 
 use crate::guest::{Activity, Guest, GuestContext};
 use crate::program::Timer;
 use crate::servers::ServerCluster;
 use crate::servers::setup::RETRY_INTERVAL;
-
-/// The coverage point of a check that has succeeded.
-const SUCCEEDED: &str = "check.succeeded";
 
 /// The timer of the next attempt, or else of the deadline.
 const ATTEMPT_TIMER: Timer = Timer::Setup(RETRY_INTERVAL);
@@ -110,7 +104,7 @@ impl CheckCommand {
             ctx.machine().report(Incident { kind: IncidentKind::RetriedCheck, ..failure });
         }
         ctx.cancel_timer(ATTEMPT_TIMER);
-        ctx.cover(SUCCEEDED);
+        ctx.cover(CHECK_SUCCEEDED);
         ctx.reply(self.token, Reply::ok(Value::Nil));
     }
 
@@ -145,73 +139,5 @@ impl CheckCommand {
         self.guest.kill();
         ctx.machine().report(Incident::new(IncidentKind::Check, text, signature));
         ctx.reply(self.token, Reply::Fail("the time is over"));
-    }
-}
-
-/// Checks that the command succeeds in time.
-#[derive(Debug, Default)]
-pub(super) struct CheckSucceeds {
-    began_at: Instant,
-    recovery: RecoveryPhase,
-    has_succeeded: bool,
-    /// Whether it has failed. Later runs only show whether traffic helps.
-    has_failed: bool,
-}
-
-impl CheckSucceeds {
-    fn describe_failure(&self, now: Instant) -> String {
-        let setting = match self.recovery.lasting_faults() {
-            Some(faults) => format!("while {faults}"),
-            None => "without faults".to_owned(),
-        };
-
-        if self.has_succeeded {
-            return format!("the check no longer succeeds after further operations {setting}: ");
-        }
-        let time = format_duration(now.since(self.began_at));
-        format!("the check has not succeeded in {time} {setting}: ")
-    }
-}
-
-impl Checker for CheckSucceeds {
-    fn property(&self) -> Property {
-        Property {
-            about: "After the faults, the command in the key `check` succeeds within `recovery`.",
-            ..Property::new(CHECK, When::Always)
-        }
-    }
-
-    fn interest(&self) -> Interest {
-        Interest::FAULTS.and(Interest::OTHER)
-    }
-
-    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        self.recovery.observe(event);
-        match &event.fact {
-            // The message counts from the start of the recovery phase, or a later change of the
-            // links.
-            Fact::PhaseBegan(Stage::Recovery) | Fact::Severed(_) => self.began_at = event.at,
-            Fact::Covered(SUCCEEDED) => self.has_succeeded = true,
-            Fact::Incident(incident)
-                if incident.kind == IncidentKind::Check && !self.has_failed =>
-            {
-                self.has_failed = true;
-                let message = Text::from(self.describe_failure(event.at)).quote(&incident.text);
-                let violation = Violation::new(event.at, message).because(event);
-                return Err(violation
-                    .with_signature(&incident.signature)
-                    .with_kind(ViolationKind::Either));
-            }
-            _ => {}
-        }
-        Ok(())
-    }
-
-    fn can_continue(&self) -> bool {
-        true
-    }
-
-    fn finish(&mut self, _: Instant) -> Verdict {
-        Verdict::ok_if(self.has_succeeded, "the run ended before the check did")
     }
 }

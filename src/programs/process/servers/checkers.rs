@@ -8,10 +8,10 @@ use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::log_lines::masked;
+use elara_checkers::final_check::CheckSucceeds;
 use elara_checkers::incidents::{DamagedDisks, violation};
 use elara_checkers::{Checker, Property, Verdict, Violation, ViolationKind, When};
 
-use crate::servers::check::CheckSucceeds;
 use crate::servers::forbid::Forbidden;
 
 /// The checkers that only runs of servers have. Without a deployment, all that a run can have.

@@ -1,7 +1,7 @@
 //! The meaning of a server's log: claims, coverage points, signs of bugs, and the sign that it is
 //! ready.
 
-mod bugs;
+pub(crate) mod bugs;
 
 use std::time::Duration;
 

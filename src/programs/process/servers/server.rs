@@ -234,8 +234,9 @@ impl Server {
         let ever_ready = self.cluster.state.borrow().ever_ready.clone();
 
         // The symptoms of a server that only waits for others would hide their logs.
+        let servers = self.cluster.deployment.server_count();
         let are_others_behind = !self.cluster.unready_servers(|_| true).is_empty()
-            || (ever_ready.contains(&self.id) && ever_ready.len() < self.cluster.deployment.size());
+            || (ever_ready.contains(&self.id) && ever_ready.len() < servers);
         let is_healthy = self.is_ready && self.end.is_none();
         if self.cluster.awaited_kind(self.kind()).is_some() || (is_healthy && are_others_behind) {
             return None;

@@ -88,9 +88,9 @@ impl Placeholders<'_> {
         let Self { deployment, machine, server, address } = self;
         Some(match name {
             "name" => deployment.host_name(machine),
-            "number" => match deployment.nodes().nth(machine.index()) {
-                Some((.., number)) => number.to_string(),
-                None => (machine.index() - deployment.size()).to_string(),
+            "number" => match deployment.server(machine) {
+                Some((_, number)) => number.to_string(),
+                None => machine.index().saturating_sub(deployment.size()).to_string(),
             },
             "address" => address(machine),
             "count" => self.kind(None).ok()?.count.to_string(),

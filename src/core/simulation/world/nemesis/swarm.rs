@@ -140,7 +140,7 @@ pub struct SwarmScope {
     pub cluster: Topology,
     /// The system, with its assumptions.
     pub system: Arc<Description>,
-    /// The deployment, if the nodes are real servers.
+    /// The deployment, if some or all of the nodes are real servers.
     pub servers: Option<Deployment>,
     /// The time in which random faults may begin.
     pub window: FaultWindow,
@@ -173,10 +173,10 @@ impl SwarmScope {
     /// other programs rarely do.
     fn reports_role(&self, role: Role) -> bool {
         let is_shown = match &self.servers {
-            Some(deployment) => {
+            Some(deployment) if !deployment.has_other_nodes() => {
                 deployment.servers.iter().any(|kind| !kind.is_spared && kind.logs_role(role))
             }
-            None => self.system.host.has_claims(),
+            _ => self.system.host.has_claims(),
         };
         is_shown && self.cluster.exposed().len() > 1
     }

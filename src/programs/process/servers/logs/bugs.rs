@@ -65,7 +65,7 @@ static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
 
 /// The part of a line that shows a bug, if it does. It begins at the pattern's capture group, or
 /// else at the match. `next` is the following line.
-pub(super) fn find(line: &str, next: Option<&str>) -> Option<String> {
+pub(crate) fn find(line: &str, next: Option<&str>) -> Option<String> {
     let mut candidates = SIGNS.iter().enumerate().filter(|(_, (text, _))| line.contains(text));
     let found = candidates.find_map(|(index, _)| PATTERNS[index].captures(line))?;
     let text = line[found.get(1).or(found.get(0))?.start()..].trim_end();
@@ -81,7 +81,7 @@ pub(super) fn find(line: &str, next: Option<&str>) -> Option<String> {
 
 /// The part `panicked at FILE:LINE:COLUMN` of a Rust panic; `None` for any other text. It tells
 /// bugs apart better than the message, which has the values of one run.
-pub(super) fn place(text: &str) -> Option<&str> {
+pub(crate) fn place(text: &str) -> Option<&str> {
     let place = text.split(": ").next()?.trim_end_matches(':');
     text.starts_with(RUST_PANIC).then_some(place)
 }

@@ -394,7 +394,7 @@ fn cancellation_chance(sampler: &mut FaultSampler<'_>) -> u64 {
 /// reads its version, the upgrade is a rolling restart.
 fn upgrade(sampler: &mut FaultSampler<'_>) -> Faults {
     let mut upgrade = Upgrade::of(if sampler.one_in(2) { Target::All } else { Target::Any });
-    match &sampler.scope.servers {
+    match sampler.scope.servers.as_ref().filter(|servers| !servers.has_other_nodes()) {
         Some(deployment) if deployment.servers.iter().all(|kind| kind.versions.is_empty()) => {
             return Vec::new();
         }
