@@ -49,6 +49,7 @@ mod needs;
 mod nodes;
 mod operations;
 mod passes;
+mod recreate;
 pub(crate) mod roles;
 mod runner;
 pub(crate) mod simplify;

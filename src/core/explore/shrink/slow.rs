@@ -21,7 +21,7 @@ use elara_scenario::Scenario;
 
 use crate::losses::power_failure;
 use crate::shrink::{
-    Shrinker, edit, explicit, guesses, lists, operations, script_length, simplify, times,
+    Shrinker, edit, explicit, guesses, lists, operations, recreate, script_length, simplify, times,
 };
 
 /// The number of the latest faults that are tried alone, before the list is halved.
@@ -45,6 +45,11 @@ pub(super) fn cut(shrinker: &mut Shrinker<'_>) {
     let mut edits = explicit::faults_and_operations(shrinker);
     edits.push(times::end_soon_after(shrinker.violation_time()));
     shrinker.apply_together(edits);
+
+    let host = shrinker.best().host();
+    if host.has_servers && !host.has_client_programs && recreate::with_few_operations(shrinker) {
+        return;
+    }
 
     detach_faults(shrinker);
     let mut has_fewer_faults = guess_faults(shrinker);
