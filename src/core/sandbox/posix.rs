@@ -135,7 +135,7 @@ pub trait Posix {
     fn write(&self, fd: Fd, parts: &[&[u8]], offset: Option<u64>) -> Result<usize>;
 
     /// The error `WouldBlock` stands for `EAI_AGAIN`, and any other for `EAI_NONAME`.
-    fn getaddrinfo(&self, name: &str) -> Result<IpAddr>;
+    fn getaddrinfo(&self, name: &str) -> Result<Vec<IpAddr>>;
     fn socket(&self, domain: i32, style: i32) -> Result<Fd>;
     fn bind(&self, fd: Fd, address: SocketAddr) -> Result<()>;
     fn listen(&self, fd: Fd) -> Result<()>;

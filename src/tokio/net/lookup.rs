@@ -72,13 +72,13 @@ plain_addresses!((IpAddr, u16), (Ipv4Addr, u16), (Ipv6Addr, u16));
 impl ToSocketAddrs for (&str, u16) {
     fn resolve_with(&self, resolver: &mut Resolver) -> io::Result<Vec<SocketAddr>> {
         let (name, port) = *self;
-        let ip = resolver.look_up(name).map_err(|error| match error {
+        let addresses = resolver.look_up(name).map_err(|error| match error {
             LookupError::Unknown => {
                 io::Error::other(format!("the simulated network has no host `{name}`"))
             }
             LookupError::Temporary => io::Error::other(TEMPORARY_FAILURE),
         })?;
-        Ok(vec![SocketAddr::new(ip, port)])
+        Ok(addresses.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
     }
 }
 

@@ -3,14 +3,14 @@
 //! A host's own name, `localhost` and addresses in digits are in `/etc/hosts` or need no look-up,
 //! so no fault hits them.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::network_error::NetworkError;
-use elara_tcp::address::address_after;
+use elara_tcp::address::{address_after, address_of};
 
-use super::resolve;
 use crate::process::Process;
 
 /// The time of a slow look-up: glibc repeats a query that is lost after this (resolv.conf(5)).
@@ -41,12 +41,21 @@ impl Resolver {
         Self { process, delay: Duration::ZERO }
     }
 
-    pub(crate) fn look_up(&mut self, name: &str) -> Result<IpAddr, LookupError> {
+    /// The addresses of a name. That of a kind of server has one for each server.
+    pub(crate) fn look_up(&mut self, name: &str) -> Result<Vec<IpAddr>, LookupError> {
+        let nodes = self.process.host.config.nodes_named(name);
+        if !nodes.is_empty() {
+            return nodes.into_iter().map(|node| self.address_of(node)).collect();
+        }
+        if name == "localhost" {
+            return Ok(vec![Ipv4Addr::LOCALHOST.into()]);
+        }
+        name.parse().map(|address| vec![address]).map_err(|_| LookupError::Unknown)
+    }
+
+    fn address_of(&mut self, peer: NodeId) -> Result<IpAddr, LookupError> {
         let Self { process, delay } = self;
-        let first = resolve(name, &process.host.config).ok_or(LookupError::Unknown)?;
         let host = process.network().host;
-        let is_name = !first.is_loopback() && name.parse::<IpAddr>().is_err();
-        let Some(peer) = host.node_at(first).filter(|_| is_name) else { return Ok(first) };
         if peer == host.node {
             return Ok(host.address().into());
         }
@@ -65,6 +74,6 @@ impl Resolver {
                 moves > 0 && machine.meets_network_error(NetworkError::LookupStale, peer);
             Ok(address_after(peer, moves - u32::from(is_stale)).into())
         });
-        answer.unwrap_or(Ok(first))
+        answer.unwrap_or_else(|| Ok(address_of(peer).into()))
     }
 }

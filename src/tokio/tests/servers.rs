@@ -101,6 +101,21 @@ on_both_hosts! {
         cluster.set("nemesis=[]").set("duration=2s").set(faults).expect_ok(1..=2);
     }
 
+    fn the_name_of_a_kind_has_the_address_of_each_server(host) {
+        let start = async |_| {
+            let mut of_tokio: Vec<_> = tokio::net::lookup_host("db:1").await?.collect();
+            let mut ours: Vec<_> = elara_tokio::net::lookup_host("db:1").await?.collect();
+            of_tokio.sort();
+            ours.sort();
+            assert_eq!(format!("{of_tokio:?}"), "[10.0.0.2:1, 10.0.0.3:1]");
+            assert_eq!(ours, of_tokio);
+            cover("done");
+            Ok(())
+        };
+        let cluster = service(start).nodes(1).server("db", r#"{ "run": "sleep 1000", "count": 2 }"#);
+        assert_eq!(run(&host(cluster).set("nemesis=[]"), 1).coverage.get("done"), Some(&1));
+    }
+
     fn a_script_names_a_kind_of_server(host) {
         let script = async |sim: elara_tokio::ScriptContext| {
             redis("db", "SET kept 1").await?;

@@ -285,8 +285,8 @@ unsafe fn receive_message(
     }
 }
 
-/// Looks up a name, with a port in digits. The result is one block, which the real `freeaddrinfo`
-/// frees.
+/// Looks up a name, with a port in digits. Each entry of the result is one block, as the real
+/// `freeaddrinfo` expects.
 ///
 /// # Safety
 /// The arguments must be valid for getaddrinfo(3).
@@ -303,33 +303,40 @@ unsafe fn look_up(
     // SAFETY: it is null, or points to the hints.
     let hints = unsafe { hints.as_ref() };
 
-    let ip = match host {
+    let answer = match host {
         Some(host) => posix.getaddrinfo(&host),
         None if hints.is_some_and(|hints| hints.ai_flags & libc::AI_PASSIVE != 0) => {
-            Ok(Ipv4Addr::UNSPECIFIED.into())
+            Ok(vec![Ipv4Addr::UNSPECIFIED.into()])
         }
-        None => Ok(Ipv4Addr::LOCALHOST.into()),
+        None => Ok(vec![Ipv4Addr::LOCALHOST.into()]),
     };
-    let ip = match ip {
-        Ok(ip) => ip,
+    let addresses = match answer {
+        Ok(addresses) => addresses,
         Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => return libc::EAI_AGAIN,
         Err(_) => return libc::EAI_NONAME,
     };
     let Ok(port) = service.map_or(Ok(0), |port| port.parse()) else { return libc::EAI_SERVICE };
 
-    let (bytes, length) = encode(SocketAddr::new(ip, port));
-    // SAFETY: the block has room for an entry and an address, and zeros are a valid entry.
-    unsafe {
-        let entry = libc::calloc(1, size_of::<addrinfo>() + bytes.len()).cast::<addrinfo>();
-        if entry.is_null() {
-            return libc::EAI_MEMORY;
+    let mut list = std::ptr::null_mut();
+    for ip in addresses.into_iter().rev() {
+        let (bytes, length) = encode(SocketAddr::new(ip, port));
+        // SAFETY: the block has room for an entry and an address, and zeros are a valid entry.
+        unsafe {
+            let entry = libc::calloc(1, size_of::<addrinfo>() + bytes.len()).cast::<addrinfo>();
+            if entry.is_null() {
+                libc::freeaddrinfo(list);
+                return libc::EAI_MEMORY;
+            }
+            entry.add(1).cast::<u8>().copy_from_nonoverlapping(bytes.as_ptr(), length);
+            (*entry).ai_addr = entry.add(1).cast();
+            (*entry).ai_addrlen = length as socklen_t;
+            (*entry).ai_family = if ip.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
+            (*entry).ai_socktype = hints.map_or(libc::SOCK_STREAM, |hints| hints.ai_socktype);
+            (*entry).ai_next = list;
+            list = entry;
         }
-        entry.add(1).cast::<u8>().copy_from_nonoverlapping(bytes.as_ptr(), length);
-        (*entry).ai_addr = entry.add(1).cast();
-        (*entry).ai_addrlen = length as socklen_t;
-        (*entry).ai_family = if ip.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
-        (*entry).ai_socktype = hints.map_or(libc::SOCK_STREAM, |hints| hints.ai_socktype);
-        found.write(entry);
     }
+    // SAFETY: the caller provides room for the pointer.
+    unsafe { found.write(list) };
     0
 }
