@@ -9,6 +9,8 @@
 //! again. A lock for each key lets other processes wait for the result instead of repeating the
 //! work; no result depends on it. The files that were used longest ago make room for new ones.
 
+#![expect(clippy::disallowed_types, reason = "the real time only orders the eviction of files")]
+
 use std::cmp::Reverse;
 use std::fs::{self, DirBuilder, File, Metadata, TryLockError};
 use std::hash::Hash;

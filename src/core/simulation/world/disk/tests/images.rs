@@ -37,7 +37,9 @@ proptest! {
         let mut bench = DiskBench::new(ext4());
         bench.call(|disk, now| disk.create_directory(now, "folder")).unwrap();
         InodeDriver::install(&mut bench.disk, "installed", b"attributes", Some(b"data")).unwrap();
-        changes.into_iter().for_each(|each| change(&mut bench, each));
+        for each in changes {
+            change(&mut bench, each);
+        }
         let image = bench.disk.take_image(bench.now);
 
         let bytes = image.to_bytes();

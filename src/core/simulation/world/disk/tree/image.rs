@@ -3,8 +3,8 @@
 //! The bytes keep all that a run can depend on: also the numbers of inodes, the order in which free
 //! ones are reused, and holes. Only the same build of elara reads them, so they have no version.
 //!
-//! Equal extents are stored once, and are shared after reading. Two thirds of a new PostgreSQL
-//! cluster are copies. No step works on single bytes, so reading is fast without optimisation.
+//! Equal extents are stored once, and are shared after reading. New databases are often copies
+//! of a template. No step works on single bytes, so reading is fast without optimisation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
