@@ -272,6 +272,7 @@ fn overview() -> Overview {
             roles: Vec::new(),
             spared: Vec::new(),
             other_hosts: Vec::new(),
+            server_kinds: Vec::new(),
             serving: Vec::new(),
             twinned: Vec::new(),
             kinds: Vec::new(),

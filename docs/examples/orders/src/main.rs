@@ -1,5 +1,7 @@
 //! The order service as a program, with its settings in the environment.
 
+#![allow(clippy::disallowed_methods, reason = "a program reads its environment")]
+
 use std::env::var;
 
 #[tokio::main]
