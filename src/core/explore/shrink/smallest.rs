@@ -159,8 +159,7 @@ impl SmallestFailure {
 
         let operations_max = self.before.operations;
         self.best.restore_checkers(system, &self.original, &self.failure, operations_max)?;
-        // Random operations go on after the violation, but those are no part of the counterexample.
-        let operations = self.best.operations();
+        let until_violation = self.best.operations();
         let mut record = ScenarioFile::from(self.best.scenario);
 
         let traced = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
@@ -197,12 +196,18 @@ impl SmallestFailure {
             [explanation.summary(), explanation.experiments.clone()].concat().join(" ");
         scenario.inputs = record_inputs(&report);
 
+        // Random operations go on after the violation. Those may outnumber the original run's, but
+        // the failure does not need them.
+        let mut after = Size::of(scenario, &report);
+        if after.operations > operations_max {
+            after.operations = until_violation;
+        }
         Ok(Shrunk {
             seed: self.original.seed,
             also: self.violated.into_iter().filter(|name| *name != checker).collect(),
             harsher: harsher::settings(&self.original, scenario),
             before: self.before,
-            after: Size { operations, ..Size::of(scenario, &report) },
+            after,
             runs: self.runs,
             complete: self.complete,
             file_name: self.file_name,
