@@ -20,7 +20,7 @@ use crate::common::{MILLISECOND, SECOND, run};
 const BACKOFF: &str = "network.linux-backoff=true";
 
 /// It outlasts the fourth retransmission, after which the timeout exceeds a second.
-const SHORT_CUT: Duration = Duration::from_millis(2_000);
+const SHORT_CUT: Duration = Duration::from_secs(2);
 
 async fn echo() -> Result {
     let listener = TcpListener::bind("0.0.0.0:7").await?;

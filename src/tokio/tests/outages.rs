@@ -288,7 +288,7 @@ fn a_traced_service_has_each_error_or_says_that_it_cannot() {
         assert!(failure.contains("needs an async service in process"), "{failure}");
     }
     let not_tested = elara_run::not_tested(&observers().scenario());
-    let line = "slow look-ups and new addresses: traced nodes and real servers cannot";
+    let line = "slow look-ups and new addresses: traced nodes and real servers cannot have these";
     assert!(not_tested.iter().any(|omission| omission.to_string() == line), "{not_tested:?}");
 }
 

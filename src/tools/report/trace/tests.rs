@@ -11,6 +11,7 @@ use elara_base::node::disk::{DiskAction, DiskError};
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::node::note::Note;
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
+use elara_base::primitives::network_error::NetworkError;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::{Instant, WallTime};
 use elara_base::primitives::traced::Traced;
@@ -82,6 +83,10 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
         Fact::Intervened(InterventionResult::Reset(_)) => Fact::Intervened(CANCELLED),
         Fact::Intervened(InterventionResult::Cancelled { .. }) => {
             Fact::Intervened(InterventionResult::Executed(CommandEnd::Failed("no")))
+        }
+        Fact::Intervened(InterventionResult::Executed(_)) => {
+            let error = NetworkError::LookupFails;
+            Fact::Intervened(InterventionResult::NetworkError { error, peer: NodeId(1) })
         }
         Fact::Intervened(_) => Fact::ClockCorrected(-5),
         Fact::ClockCorrected(_) => Fact::Sent { from, to, number, kind, digest },
