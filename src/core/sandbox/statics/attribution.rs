@@ -28,6 +28,15 @@ use crate::overrides::memory::{self, Place};
 const ATTEMPTS: [Duration; 3] =
     [Duration::from_millis(20), Duration::from_millis(200), Duration::from_secs(1)];
 
+/// The waits before further copies of an unaltered run, if it has not ended. A thread outside the
+/// runs can hold a lock for seconds, as it does while it prints a backtrace.
+const RETRY_DELAYS: [Duration; 4] = [
+    Duration::from_millis(100),
+    Duration::from_secs(1),
+    Duration::from_secs(3),
+    Duration::from_secs(10),
+];
+
 const POLL_PERIOD: Duration = Duration::from_millis(1);
 /// A copy is stuck if it makes no progress for this many polls, or sleeps in this many of them.
 const POLLS_MAX: u32 = 20_000;
@@ -165,10 +174,17 @@ impl<'a> Inquiry<'a> {
         let in_run: Vec<_> = in_run.map(|suspect| suspect.id).collect();
 
         if !in_run.is_empty() {
-            let outcome = in_copy(Treatment::None, &in_run, inquiry.run);
+            let mut outcome = in_copy(Treatment::None, &in_run, inquiry.run);
+            for delay in RETRY_DELAYS {
+                if outcome.switches.is_some() || !outcome.changed.is_empty() {
+                    break;
+                }
+                thread::sleep(delay);
+                outcome = in_copy(Treatment::None, &in_run, inquiry.run);
+            }
             if outcome.switches.is_none() {
-                // Nothing can clear the nodes.
-                inquiry.changed = in_run;
+                // Without any evidence, nothing can clear the nodes.
+                inquiry.changed = if outcome.changed.is_empty() { in_run } else { outcome.changed };
                 return inquiry;
             }
             inquiry.changed = outcome.changed;
@@ -187,7 +203,7 @@ impl<'a> Inquiry<'a> {
     }
 
     /// If a reset alters the run, it may keep the nodes from reaching the other statics. Each half
-    /// is then tried alone.
+    /// is then tried alone. A copy can also get stuck by chance, so the last step must repeat.
     fn reset(&mut self, treatment: Treatment, ids: &[usize]) {
         if ids.is_empty() {
             return;
@@ -199,7 +215,14 @@ impl<'a> Inquiry<'a> {
 
         match ids {
             _ if !is_altered => self.changed.extend(outcome.changed),
-            [id] => self.needed.push(*id),
+            [id] => {
+                let again = in_copy(treatment, ids, self.run);
+                if again.switches == Some(self.switches) {
+                    self.changed.extend(again.changed);
+                } else {
+                    self.needed.push(*id);
+                }
+            }
             _ => ids.chunks(ids.len().div_ceil(2)).for_each(|half| self.reset(treatment, half)),
         }
     }
