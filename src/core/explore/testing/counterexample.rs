@@ -60,7 +60,7 @@ pub(super) fn report(
             Ok(Counterexample { mut text, shrunk }) => {
                 if run.difference.is_none() && shrunk.as_ref().is_none_or(|shrunk| !shrunk.complete)
                 {
-                    text.explanation.push(how_to_shrink_further(budget));
+                    text.explanation.push(how_to_shrink_further(scenario, budget));
                 }
                 (text.explanation, shrunk)
             }
@@ -92,11 +92,17 @@ pub(super) fn report(
 }
 
 /// The line about a failure whose shrinking has not come to its end.
-fn how_to_shrink_further(ShrinkBudget { runs, time }: ShrinkBudget) -> String {
+fn how_to_shrink_further(scenario: &Scenario, ShrinkBudget { runs, time }: ShrinkBudget) -> String {
     let command = match env::var_os(COMMAND_VARIABLE) {
         Some(program) => format!("`{} shrink`", program.display()),
         None => "the `shrink` of your own command line".to_owned(),
     };
+    if effort_for(scenario) == Effort::Brief {
+        return format!(
+            "not fully shrunk, as runs with client programs are slow: to go on, pass the saved \
+             file to {command}"
+        );
+    }
     format!(
         "not fully shrunk within {runs} runs and {time:?}: to go on, pass the saved file to \
          {command}; in a property test, raise PROPTEST_MAX_SHRINK_ITERS or, in milliseconds, \
@@ -120,11 +126,13 @@ fn shrink_within(
         stop: &|| start.elapsed() >= budget.time,
         ..ShrinkOptions::default()
     };
-    // Each run with programs as clients takes seconds, and a test shows no progress.
-    let effort = if scenario.host().has_client_programs { Effort::Brief } else { Effort::Whole };
-
-    let smallest = SmallestFailure::of_run(system, scenario, run, options, effort)?;
+    let smallest = SmallestFailure::of_run(system, scenario, run, options, effort_for(scenario))?;
     Counterexample::of(system, scenario, run, smallest, options)
+}
+
+/// Each run with programs as clients takes seconds, and a test shows no progress.
+fn effort_for(scenario: &Scenario) -> Effort {
+    if scenario.host().has_client_programs { Effort::Brief } else { Effort::Whole }
 }
 
 /// The explanation of a run that has a violation, without shrinking it.
