@@ -23,6 +23,8 @@ use crate::sample;
 const DOCUMENT: &str = include_str!("../../../../docs/reference/traces.md");
 const REQUEST: RequestId = RequestId { session: 1, sequence: 1 };
 const CANCELLED: InterventionResult = InterventionResult::Cancelled { request: REQUEST, nth: 1 };
+const FAILED_LOOKUP: InterventionResult =
+    InterventionResult::NetworkError { error: NetworkError::LookupFails, peer: NodeId(1) };
 
 fn event(number: u64, cause: u64, node: Option<NodeId>, fact: Fact) -> Event {
     Event { at: Instant::from_nanos(9), number, cause, node, group: GroupId(0), fact }
@@ -84,10 +86,7 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
         Fact::Intervened(InterventionResult::Cancelled { .. }) => {
             Fact::Intervened(InterventionResult::Executed(CommandEnd::Failed("no")))
         }
-        Fact::Intervened(InterventionResult::Executed(_)) => {
-            let error = NetworkError::LookupFails;
-            Fact::Intervened(InterventionResult::NetworkError { error, peer: NodeId(1) })
-        }
+        Fact::Intervened(InterventionResult::Executed(_)) => Fact::Intervened(FAILED_LOOKUP),
         Fact::Intervened(_) => Fact::ClockCorrected(-5),
         Fact::ClockCorrected(_) => Fact::Sent { from, to, number, kind, digest },
         Fact::Sent { .. } => Fact::Delivered { from, number, kind },
