@@ -158,6 +158,19 @@ on_both_hosts! {
     }
 }
 
+/// The times of the operations count from the end of the set-up, as those of the faults do.
+#[test]
+fn a_failure_shrinks_after_a_long_set_up() {
+    let recipe =
+        r#"{ "use": "redis", "run": "redis-server --protected-mode no", "setup": "sleep 3" }"#;
+    let cluster = register(recipe).set("nemesis=[]").set("duration=2s");
+    let cluster = cluster.set(r#"faults=[{"at":"1s","power-failure":"db","restart":"100ms"}]"#);
+
+    let failure = failure_of(|| cluster.expect_ok(1..=1));
+    let sizes = ["1 operation", "2 operations", "3 operations"];
+    assert!(sizes.iter().any(|size| failure.contains(&format!(" {size}, 1 fault ("))), "{failure}");
+}
+
 #[test]
 fn a_server_that_never_gets_ready_is_named() {
     let cluster = register(r#"{ "run": "sleep 1000", "ready": { "port": 1 } }"#);

@@ -119,7 +119,14 @@ pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
     }
 
     let Some(report) = shrinker.runner.run_with_trace(&shrinker.best) else { return Vec::new() };
-    script_from_trace(&report.recording.trace, client_count(best), best.fault_window().to)
+    // With servers, the times of a scenario count from the end of their set-up.
+    let start = report.overview.setup_end.unwrap_or(Instant::ZERO);
+    let end = start + best.fault_window().to.since(Instant::ZERO);
+    let mut script = script_from_trace(&report.recording.trace, client_count(best), end);
+    for entry in &mut script {
+        entry.at = report.overview.scenario_time(entry.at);
+    }
+    script
 }
 
 /// Replaces a random network by a reliable one and a short list of *fates*: the single messages
