@@ -25,6 +25,9 @@ def place(sql, cart):
     if BUG == "raw-begin" and cart == 50:
         # As if the handler were cancelled.
         return
+    if BUG == "forget" and cart == 1:
+        sql.execute("ROLLBACK")
+        return
     if BUG == "lost-update":
         sql.execute("SELECT units FROM stock")
         [(units,)] = sql.fetchall()
@@ -33,6 +36,8 @@ def place(sql, cart):
     else:
         sql.execute("UPDATE stock SET units = units - 1")
     sql.execute("COMMIT")
+    if BUG == "forget":
+        sql.execute("UPDATE orders SET cart = cart * %s WHERE cart = %s", [1, cart])
 
 
 class Shop(http.server.BaseHTTPRequestHandler):

@@ -68,6 +68,13 @@ fn a_job_that_is_done_twice_shows_its_enqueue_and_both_commits() {
     assert_eq!(steps.matches("enqueues").count(), 1, "{steps}");
 }
 
+/// The statements of the other jobs have a `1` too, which is no job.
+#[test]
+fn a_lost_job_shows_no_transaction_that_only_has_its_number() {
+    let steps = steps("forget", &[(300, 1), (500, 2), (800, 3)], &[], "");
+    assert!(steps.contains("ROLLBACK") && !steps.contains("cart * 1"), "{steps}");
+}
+
 #[test]
 fn a_failed_check_shows_the_two_transactions_of_a_lost_update() {
     let orders = [(300, 1), (500, 2), (800, 50), (803, 51), (1200, 3)];

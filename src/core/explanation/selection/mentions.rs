@@ -104,14 +104,20 @@ impl<'a> Mentions<'a> {
             let is_new = |first: &&Use<'_>| {
                 self.transactions[first.transaction].end().number > update.begin.number
             };
-            if !own.first().is_some_and(is_new) || !self.has_updates(slot) {
+            if !self.has_updates(slot) {
+                continue;
+            }
+            // Also a slot that never has this value shows that a transaction is about another one.
+            if slot.iter().any(|it| it.value != slot[0].value) {
+                of_others.extend(others.iter().map(|it| it.transaction));
+            }
+            if !own.first().is_some_and(is_new) {
                 continue;
             }
 
             let positions = own.iter().map(|it| it.transaction);
             if !others.is_empty() {
                 varying.extend(positions);
-                of_others.extend(others.iter().map(|it| it.transaction));
             } else if own.len() <= CONSTANT_USES_MAX {
                 constant.extend(positions);
             }
