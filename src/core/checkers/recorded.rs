@@ -37,7 +37,7 @@ pub struct Counterexample {
     /// The lines that invoked the operations involved.
     pub operations: Vec<usize>,
     /// The last line of the shortest prefix that breaks the property; `None` if the checker does
-    /// not search for it.
+    /// not search for it, or has not found it within its budget.
     pub prefix: Option<usize>,
     /// The longest legal order that was found, as the lines that invoked its operations. Empty for
     /// properties without an order.

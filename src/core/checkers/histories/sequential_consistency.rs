@@ -50,7 +50,8 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
 /// The name of the checker.
 pub const NAME: &str = "sequential-consistency";
 
-/// The step budget to find the longest legal order for an explanation.
+/// The step budget to find the longest legal order for an explanation, besides one step for each
+/// operation.
 const EXPLAIN_STEPS: u64 = 1 << 16;
 
 /// Checks that there is one legal order of all operations that keeps the order of each process.
@@ -90,16 +91,18 @@ fn violation<S: SequentialSpecification + ?Sized>(
     failures: &Failures,
 ) -> HistoryVerdict {
     let mut search: Search<'_, S, ProgramOrder> = Search::new(specification, calls);
-    search.find_longest(EXPLAIN_STEPS);
-    let longest =
+    let is_exhaustive = search.find_longest(EXPLAIN_STEPS + calls.len() as u64);
+    let mut longest =
         LongestOrder::new(specification, calls, search.longest(), &specification.initial());
+    longest.is_exhaustive = is_exhaustive;
 
     let unplaced = longest.unplaced();
     let first = unplaced.first().expect("without a legal order, some operation does not fit");
     let answer = first.answer.as_ref().expect("only answered operations must fit");
     let message = format!(
-        "no legal order of all operations keeps the order of each process; the longest leaves out \
-         {}, and first this: {}",
+        "no legal order of all operations keeps the order of each process; the longest{} leaves \
+         out {}, and first this: {}",
+        longest.qualifier(),
         count_of(unplaced.len() as u64, "operation"),
         first.sentence()
     );

@@ -16,6 +16,8 @@ pub struct Sum {
     reads: Reads,
     /// The additions that have not failed.
     additions: SortedMap<RequestId, CounterAddition>,
+    /// Why a read that had to be complete could not be checked.
+    unknown_reason: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -25,21 +27,28 @@ struct CounterAddition {
     acknowledged: Option<Instant>,
 }
 
-/// The number of possible sums above which only the least and the greatest are checked.
+/// The number of possible sums above which the search for a sum gives up.
 const SUMS_MAX: usize = 100_000;
 
-/// Whether some of these numbers add up to `sum`. Also true if there are too many sums to try.
-fn is_subset_sum(numbers: &[i128], sum: i128) -> bool {
+/// Whether some of these numbers add up to `sum`; `None` if there are too many sums to try.
+fn is_subset_sum(numbers: &[i128], sum: i128) -> Option<bool> {
+    // The numbers that are left out add up to the rest, which may be found sooner.
+    let rest = numbers.iter().sum::<i128>() - sum;
+    let is_found = |sums: &[i128]| [sum, rest].iter().any(|goal| sums.binary_search(goal).is_ok());
+
     let mut sums = vec![0];
     for number in numbers {
+        if is_found(&sums) {
+            return Some(true);
+        }
         if sums.len() > SUMS_MAX {
-            return true;
+            return None;
         }
         sums.extend(sums.clone().iter().map(|sum| sum + number));
         sums.sort_unstable();
         sums.dedup();
     }
-    sums.contains(&sum)
+    Some(is_found(&sums))
 }
 
 impl Sum {
@@ -58,25 +67,31 @@ impl Sum {
             return Ok(());
         }
 
-        let is_complete = self.compare(read, event, &is_expected).is_ok();
+        let verdict = self.compare(read, event, &is_expected);
+        let is_complete = !verdict.is_violation();
         if self.additions.values().any(|addition| addition.acknowledged.is_some_and(is_expected)) {
             self.reads.checked.insert(read.node, is_complete);
         }
 
-        if is_complete || !self.reads.must_show(Instant::ZERO, read) {
-            return Ok(());
+        let must_show = |at| self.reads.must_show(at, read);
+        let verdict = match verdict {
+            Verdict::Violation(_) if must_show(Instant::ZERO) => {
+                self.compare(read, event, &must_show)
+            }
+            Verdict::Violation(_) => return Ok(()),
+            other => other,
+        };
+        match verdict {
+            Verdict::Violation(violation) => return Err(violation),
+            Verdict::Unknown(reason) => self.unknown_reason = Some(reason),
+            Verdict::Ok | Verdict::Vacuous(_) => {}
         }
-        self.compare(read, event, &|at| self.reads.must_show(at, read))
+        Ok(())
     }
 
     /// Checks that a read returns the sum of all due additions, plus any subset of the others.
     /// `is_due` gets the time of an addition's acknowledgement.
-    fn compare(
-        &self,
-        read: &Read<'_>,
-        event: &Event,
-        is_due: &dyn Fn(Instant) -> bool,
-    ) -> Result<(), Violation> {
+    fn compare(&self, read: &Read<'_>, event: &Event, is_due: &dyn Fn(Instant) -> bool) -> Verdict {
         let mut certain = 0;
         let mut optional = Vec::new();
         for &CounterAddition { delta, acknowledged } in self.additions.values() {
@@ -93,8 +108,15 @@ impl Sum {
         let returned = &read.answer.operation.value;
         let expected = match returned.as_int().map(i128::from) {
             Some(sum) if (lowest..=highest).contains(&sum) => {
-                if is_subset_sum(&optional, sum - certain) {
-                    return Ok(());
+                let Some(is_possible) = is_subset_sum(&optional, sum - certain) else {
+                    return Verdict::Unknown(format!(
+                        "{} returns {returned}, and the additions that may count have too many \
+                         sums to try",
+                        read.subject()
+                    ));
+                };
+                if is_possible {
+                    return Verdict::Ok;
                 }
                 format!("{certain}, and the additions that may also count cannot make up the rest")
             }
@@ -104,7 +126,8 @@ impl Sum {
         };
 
         let message = format!("{} returns {returned}, but the sum is {expected}", read.subject());
-        Err(Violation::new(event.at, message).because(event).about(read.answer.request))
+        let violation = Violation::new(event.at, message).because(event);
+        Verdict::Violation(violation.about(read.answer.request))
     }
 }
 
@@ -138,6 +161,10 @@ impl Checker for Sum {
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
-        self.reads.verdict(self.additions.values().any(|addition| addition.acknowledged.is_some()))
+        let has_updates = self.additions.values().any(|addition| addition.acknowledged.is_some());
+        match (self.reads.verdict(has_updates), self.unknown_reason.take()) {
+            (Verdict::Ok, Some(reason)) => Verdict::Unknown(reason),
+            (verdict, _) => verdict,
+        }
     }
 }

@@ -119,3 +119,12 @@ fn final_reads_are_repeated_while_they_lack_an_update() {
 
     assert_eq!(checker.awaits(Instant::MAX), Some(Awaited::Data));
 }
+
+#[test]
+fn too_many_possible_sums_make_the_verdict_unknown() {
+    let in_doubt =
+        |script: Script, power: u64| script.invoke_add(10 + power, 8 << power).info(10 + power);
+    let script = converged((0..20).fold(three_additions(), in_doubt)).reads_at(0, 1);
+    assert_ok(&sum(&script.clone().reads_at(1, 1 + 8)));
+    assert_unknown(&sum(&script.reads_at(1, 2)), "have too many sums to try");
+}

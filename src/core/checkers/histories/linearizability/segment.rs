@@ -5,6 +5,8 @@
 //! A *line* is the position of an invocation or an answer in the history. A *configuration* is a
 //! state of the object, with the pending or unknown operations that have taken effect in it.
 
+use std::cmp::Reverse;
+
 use elara_base::history::{HistoryEvent, Value};
 use elara_base::primitives::sorted::sort_by_key;
 use elara_base::primitives::time::Instant;
@@ -19,10 +21,13 @@ use crate::{Evidence, Violation};
 /// The step budget for each key in the first round. Each further round allows four times as many
 /// steps, so a hard key does not delay a violation on another key.
 const FIRST_ROUND_STEPS: u64 = 1 << 12;
-/// The step budget to find the longest legal order for an explanation.
+/// The step budget to try all orders for an explanation.
 const EXPLAIN_STEPS: u64 = 1 << 12;
+/// The further steps for each operation, when an explanation needs the verdict on a prefix. A
+/// violation may be proved without a step, but a legal order needs at least one for each update.
+const PREFIX_STEPS_PER_OPERATION: u64 = 32;
 /// An explanation of more operations than this shows the reduced history. The states of the whole
-/// one would be large, and [`EXPLAIN_STEPS`] might not reach its end.
+/// one would be large.
 const EXPLAINED_WHOLE_MAX: usize = 1 << 9;
 /// The number of start configurations to try for an explanation.
 const STARTS_MAX: usize = 8;
@@ -216,25 +221,31 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     failures: &Failures,
     steps: u64,
 ) -> Counterexample {
-    let steps = steps.saturating_mul(2).max(EXPLAIN_STEPS);
-    let last = shortest_prefix(specification, segment, steps);
+    let steps = steps.saturating_mul(2).max(EXPLAIN_STEPS)
+        + PREFIX_STEPS_PER_OPERATION * segment.calls.len() as u64;
+    let FailingPrefix { last, is_shortest } = shortest_prefix(specification, segment, steps);
     let calls = prefix(&segment.calls, last);
     let is_long = calls.len() > EXPLAINED_WHOLE_MAX;
     let reduced = if is_long { reduced(specification, &segment.starts, &calls) } else { None };
     let shown = reduced.as_ref().unwrap_or(&calls);
 
     // Choose the start that explains most of the operations.
+    let mut is_exhaustive = segment.starts.len() <= STARTS_MAX;
     let orders = segment.starts.iter().take(STARTS_MAX).map(|start| {
         let is_remaining = |call: &&Call| start.linearized.binary_search(&call.line).is_err();
         let remaining: Vec<Call> = shown.iter().filter(is_remaining).cloned().collect();
-        let from = Configuration { state: start.state.clone(), linearized: Vec::new() };
-        let mut search = Search::starting_at(specification, &[from], &remaining, None);
-        search.find_longest(EXPLAIN_STEPS);
-        (search.longest(), remaining, &start.state)
+        let (order, has_tried_all) = longest_order(specification, &start.state, &remaining, steps);
+        is_exhaustive &= has_tried_all;
+        (order, remaining, &start.state)
     });
-    let (order, remaining, state) =
-        orders.max_by_key(|(order, ..)| order.len()).expect("a segment has at least one start");
-    let longest = LongestOrder::new(specification, &remaining, order, state);
+    let best = orders.max_by_key(|(order, remaining, _)| {
+        let answered = remaining.iter().filter(|call| call.answer.is_some()).count();
+        let placed = order.iter().filter(|&&index| remaining[index].answer.is_some()).count();
+        (Reverse(answered - placed), order.len())
+    });
+    let (order, remaining, state) = best.expect("a segment has at least one start");
+    let mut longest = LongestOrder::new(specification, &remaining, order, state);
+    longest.is_exhaustive = is_exhaustive;
 
     let last_call =
         calls.iter().find(|call| call.answer.as_ref().is_some_and(|answer| answer.line == last));
@@ -246,12 +257,21 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
         Value::Nil => String::new(),
         key => format!(" on key {key}"),
     };
-    let message = format!(
-        "{}, and no legal order of the operations{on_key} explains it",
-        last_call.sentence()
-    );
-
-    let until = format!("the history has a legal order until {}", describe(last_call));
+    let sentence = last_call.sentence();
+    let described = describe(last_call);
+    let (message, until) = if is_shortest {
+        (
+            format!("{sentence}, and no legal order of the operations{on_key} explains it"),
+            format!("the history has a legal order until {described}"),
+        )
+    } else {
+        (
+            format!(
+                "no legal order of the operations{on_key} explains all answers until {sentence}"
+            ),
+            format!("the budget is spent on whether the history already fails before {described}"),
+        )
+    };
     let mut evidence = vec![Evidence::from(until).about(last_call.request)];
     if segment.settled > 0 {
         evidence.extend(segment.recent.iter().rev().map(Call::evidence));
@@ -288,9 +308,45 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     Counterexample {
         violation: violation.about(last_call.request),
         operations: longest.unplaced().iter().map(|call| call.line).collect(),
-        prefix: Some(last),
+        prefix: is_shortest.then_some(last),
         order: longest.order(),
     }
+}
+
+/// The longest legal order of `calls` that is found from this state, as indices, and whether all
+/// orders were tried. There is no complete order.
+fn longest_order<S: SequentialSpecification + ?Sized>(
+    specification: &S,
+    state: &S::State,
+    calls: &[Call],
+    steps: u64,
+) -> (Vec<usize>, bool) {
+    let starts = [Configuration { state: state.clone(), linearized: Vec::new() }];
+    let mut search = Search::starting_at(specification, &starts, calls, None);
+    if search.find_longest(EXPLAIN_STEPS) {
+        return (search.longest(), true);
+    }
+
+    // That search cannot prune, so it does not get far in a long history. But the answers before
+    // the last one have a complete order, and the search for that prunes.
+    let answer_line = |index: &usize| calls[*index].answer.as_ref().map(|answer| answer.line);
+    let last = (0..calls.len()).max_by_key(answer_line).expect("some call does not fit");
+    let complete_order = |calls: &[Call]| {
+        let mut search = Search::starting_at(specification, &starts, calls, None);
+        (search.run(steps) == Some(true)).then(|| search.order())
+    };
+
+    let mut others = calls.to_vec();
+    let last_call = others.remove(last);
+    if let Some(order) = complete_order(&others) {
+        return (order.iter().map(|&index| index + usize::from(index >= last)).collect(), false);
+    }
+
+    // The others may need the effect of the last call. Then the order is legal until that call.
+    others.insert(last, Call { answer: None, ..last_call });
+    let mut order = complete_order(&others).unwrap_or_default();
+    order.truncate(order.iter().position(|&index| index == last).unwrap_or(order.len()));
+    (std::cmp::max_by_key(search.longest(), order, Vec::len), false)
 }
 
 /// The evidence that an update had failed. A call from a file may have no time, so it is
@@ -332,14 +388,21 @@ fn ends_before(earlier: &Call, later: &Call) -> bool {
     earlier.answer.as_ref().is_some_and(|answer| answer.line < later.line)
 }
 
-/// The last line of the shortest prefix without a legal order. Prefixes of linearizable histories
-/// are linearizable, so bisection finds it. A prefix that is too hard to check counts as
-/// linearizable, so the result may be longer.
+/// A prefix of a history that has no legal order.
+struct FailingPrefix {
+    /// Its last line.
+    last: usize,
+    /// Whether a legal order was found for the answers before that line.
+    is_shortest: bool,
+}
+
+/// The shortest prefix that is found to have no legal order. Prefixes of linearizable histories are
+/// linearizable, so bisection finds it, unless a prefix is too hard to check.
 fn shortest_prefix<S: SequentialSpecification + ?Sized>(
     specification: &S,
     segment: &Segment<S::State>,
     steps: u64,
-) -> usize {
+) -> FailingPrefix {
     let Segment { calls, starts, .. } = segment;
     let answer_lines = |calls: &[Call]| {
         let answers = calls.iter().filter_map(|call| call.answer.as_ref());
@@ -347,8 +410,16 @@ fn shortest_prefix<S: SequentialSpecification + ?Sized>(
         lines.sort_unstable();
         lines
     };
-    let has_no_order = |calls: &[Call], last: usize| {
-        search_for_verdict(specification, starts, &prefix(calls, last)).run(steps) == Some(false)
+    let has_order = |calls: &[Call], last: usize| {
+        search_for_verdict(specification, starts, &prefix(calls, last)).run(steps)
+    };
+    let mut ordered_until = None;
+    let mut has_no_order = |last: usize| {
+        let verdict = has_order(calls, last);
+        if verdict == Some(true) {
+            ordered_until = ordered_until.max(Some(last));
+        }
+        verdict == Some(false)
     };
 
     // The result is in `lines[low..=high]`. The whole segment is known to have no legal order, so
@@ -362,23 +433,29 @@ fn shortest_prefix<S: SequentialSpecification + ?Sized>(
     // and widen the range until it holds the result.
     if let Some(reduced) = reduced(specification, starts, calls) {
         let guesses = answer_lines(&reduced);
-        let guess = guesses.get(guesses.partition_point(|&last| !has_no_order(&reduced, last)));
+        let may_have_order = |last: &usize| has_order(&reduced, *last) != Some(false);
+        let guess = guesses.get(guesses.partition_point(may_have_order));
         high = guess.map_or(end, |guess| lines.partition_point(|line| line < guess));
         low = high;
 
         let mut reach = 1;
-        while low > 0 && has_no_order(calls, lines[low - 1]) {
+        while low > 0 && has_no_order(lines[low - 1]) {
             high = low - 1;
             low = high.saturating_sub(reach);
             reach *= 2;
         }
-        while high < end && !has_no_order(calls, lines[high]) {
+        while high < end && !has_no_order(lines[high]) {
             low = high + 1;
             high = end.min(high + reach);
             reach *= 2;
         }
     }
-    lines[low + lines[low..high].partition_point(|&last| !has_no_order(calls, last))]
+
+    let index = low + lines[low..high].partition_point(|&last| !has_no_order(last));
+    FailingPrefix {
+        last: lines[index],
+        is_shortest: ordered_until == lines[..index].last().copied(),
+    }
 }
 
 #[cfg(test)]
@@ -437,6 +514,58 @@ mod tests {
         let script = call(Script::new().invoke(2, write(1)), read(), 7);
         let script = call(script, read(), Value::Nil).ok(2, Value::Nil);
         assert_eq!(found(&script, &KeyValue::REGISTER).prefix, Some(2));
+    }
+
+    /// More pairs of a write and a read than the search for the longest order has steps.
+    fn long_script() -> Script {
+        (0..5_000).fold(Script::new(), |script, value| {
+            call(call(script, write(value), Value::Nil), read(), value)
+        })
+    }
+
+    #[test]
+    fn the_evidence_for_a_long_history_is_at_the_wrong_answer() {
+        // The search refutes a value that nobody wrote without a step.
+        for wrong in [4_998, -1] {
+            let script = call(call(long_script(), read(), wrong), read(), 4_999);
+            let found = found(&script, &KeyValue::REGISTER);
+            assert_eq!(
+                found.violation.facts()[1],
+                "the longest legal order contains 10,000 of 10,001 answered operations; it ends:"
+            );
+            assert_eq!((found.operations, found.prefix), (vec![20_000], Some(20_001)));
+        }
+    }
+
+    #[test]
+    fn an_order_that_may_not_be_the_longest_says_so() {
+        // The read needs the increment, whose own answer is wrong.
+        let script = long_script().invoke(2, Operation::new("increment", 1, 1));
+        let found = found(&call(script, read(), 5_000).ok(2, 7), &KeyValue::ALL);
+        assert_eq!(
+            found.violation.facts()[1],
+            "the longest legal order that was found within the budget contains 10,000 of 10,002 \
+             answered operations; it ends:"
+        );
+        assert_eq!(found.operations, [20_000, 20_001]);
+    }
+
+    #[test]
+    fn a_prefix_that_may_not_be_the_shortest_says_so() {
+        // The first read is wrong, but only a long search shows that. The second needs no search.
+        let increment = |script: Script, process: u64| {
+            script.invoke(process, Operation::new("increment", 1, 2 << process))
+        };
+        let script = (2..18).fold(call(Script::new(), write(0), Value::Nil), increment);
+        let script = call(call(script, read(), 1), read(), "text");
+
+        let calls = Recording::from_history(&script.recorded(), &KeyValue::ALL).calls;
+        let starts = vec![Configuration { state: Value::Int(0), linearized: Vec::new() }];
+        let segment = Segment { calls, starts, settled: 0, recent: Vec::new() };
+        let found = explain(&KeyValue::ALL, &segment, &Failures::default(), 0);
+        assert_eq!(found.prefix, None);
+        assert!(found.violation.message.to_string().contains("explains all answers until"));
+        assert!(found.violation.facts()[0].starts_with("the budget is spent on whether"));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 use elara_base::history::Value;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::words::operations::result;
+use elara_base::words::with_thousands_separators;
 
 use crate::Evidence;
 use crate::histories::ordering::recording::Call;
@@ -19,6 +20,8 @@ pub(in crate::histories) struct LongestOrder<'a, S: SequentialSpecification + ?S
     calls: &'a [Call],
     order: Vec<usize>,
     states: SortedMap<&'a Value, S::State>,
+    /// Whether the search has tried all orders.
+    pub is_exhaustive: bool,
 }
 
 impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
@@ -44,7 +47,7 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
             };
             *state = after.expect("the order is legal");
         }
-        Self { specification, calls, order, states }
+        Self { specification, calls, order, states, is_exhaustive: false }
     }
 
     /// The answered operations that are not in the order.
@@ -54,6 +57,13 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
         let unplaced =
             calls.filter(|(index, call)| call.answer.is_some() && !placed.contains(index));
         unplaced.map(|(_, call)| call).collect()
+    }
+
+    /// The words that must follow "the longest" if a longer order may exist.
+    pub fn qualifier(&self) -> &'static str {
+        // No order contains all operations, so one that lacks a single operation is the longest.
+        let is_longest = self.is_exhaustive || self.unplaced().len() == 1;
+        if is_longest { "" } else { " that was found within the budget" }
     }
 
     /// The lines that invoked the operations of the order.
@@ -69,7 +79,10 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
         let placed = answered - unplaced.len();
         let ending = if self.order.len() > LISTED_MAX { "; it ends:" } else { ":" };
         let heading = format!(
-            "the longest legal order contains {placed} of {answered} answered operations{ending}"
+            "the longest legal order{} contains {} of {} answered operations{ending}",
+            self.qualifier(),
+            with_thousands_separators(placed as u64),
+            with_thousands_separators(answered as u64),
         );
         let mut evidence = vec![Evidence::from(heading)];
 
@@ -91,9 +104,15 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
             evidence.push(format!("and {} more do not fit", unplaced.len() - LISTED_MAX).into());
         }
 
-        // Operations of unknown outcome may or may not have taken effect, so show them too.
-        let unknown = self.calls.iter().filter(|call| call.answer.is_none());
-        evidence.extend(unknown.take(LISTED_MAX).map(Call::evidence));
+        // Operations of unknown outcome may or may not have taken effect, so show the latest too.
+        let unknown: Vec<&Call> = self.calls.iter().filter(|call| call.answer.is_none()).collect();
+        let (earlier, latest) = unknown.split_at(unknown.len().saturating_sub(LISTED_MAX));
+        evidence.extend(latest.iter().map(|call| call.evidence()));
+        if !earlier.is_empty() {
+            evidence.push(
+                format!("and {} more before these, whose outcome is unknown", earlier.len()).into(),
+            );
+        }
         evidence
     }
 
@@ -149,11 +168,9 @@ mod tests {
 
     fn evidence(script: &Script, order: Vec<usize>) -> Vec<String> {
         let calls = Recording::from_history(&script.recorded(), &KeyValue::REGISTER).calls;
-        LongestOrder::new(&KeyValue::REGISTER, &calls, order, &Value::Nil)
-            .evidence(|_, _| false)
-            .iter()
-            .map(ToString::to_string)
-            .collect()
+        let mut longest = LongestOrder::new(&KeyValue::REGISTER, &calls, order, &Value::Nil);
+        longest.is_exhaustive = true;
+        longest.evidence(|_, _| false).iter().map(ToString::to_string).collect()
     }
 
     #[test]
@@ -236,5 +253,6 @@ mod tests {
             (count("after it, the state of k"), count("unknown outcome")),
             (LISTED_MAX, LISTED_MAX)
         );
+        assert_eq!((count("write of 1 to key 0"), count("and 1 more before these")), (0, 1));
     }
 }

@@ -110,7 +110,7 @@ pub(in crate::histories) struct Search<'a, S: SequentialSpecification + ?Sized, 
     moves: Vec<Move>,
     /// The configurations from which the search has not started yet.
     starts: Vec<Start>,
-    /// The longest legal order so far.
+    /// The trail of the longest legal order so far.
     longest: Vec<Change>,
     /// The number of required operations in `longest`.
     longest_required: usize,
@@ -131,10 +131,12 @@ pub(in crate::histories) struct Search<'a, S: SequentialSpecification + ?Sized, 
 
 impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
     /// Searches up to `steps` steps for the longest legal order, if there is no complete one. Call
-    /// it before [`run`](Self::run).
-    pub fn find_longest(&mut self, steps: u64) {
+    /// it before [`run`](Self::run). Returns whether it has tried all orders.
+    pub fn find_longest(&mut self, steps: u64) -> bool {
         self.finds_longest = true;
-        self.run(steps);
+        let is_finished = self.run(steps).is_some();
+        self.update_longest();
+        is_finished
     }
 
     /// Continues for up to `steps` steps. Returns whether there is a legal order; `None` if that is
@@ -462,28 +464,37 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         let placed = self.required.len() - self.remaining;
         // Copying the order is expensive, so it is done for explanations only.
         if self.finds_longest && placed > self.longest_required {
-            let order = self.trail.iter().copied();
-            let order = order.filter(|change| !matches!(change, Change::ObjectState(..)));
-            self.longest = order.collect();
+            self.longest.clone_from(&self.trail);
             self.longest_required = placed;
         }
     }
 
     /// The longest legal order that was found, as indices into the given calls.
     pub fn longest(&self) -> Vec<usize> {
+        self.order_of(&self.longest)
+    }
+
+    /// The complete legal order, once [`run`](Self::run) has found one.
+    pub fn order(&self) -> Vec<usize> {
+        assert_eq!(self.remaining, 0, "the order is complete");
+        self.order_of(&self.trail)
+    }
+
+    /// The operations that took effect in a trail, as indices into the given calls.
+    fn order_of(&self, trail: &[Change]) -> Vec<usize> {
         let mut used = vec![0; self.optional.pools.len()];
         let index = |change: &Change| match *change {
-            Change::Placed(call) => self.required_indices[call as usize],
+            Change::Placed(call) => Some(self.required_indices[call as usize]),
             Change::TookOptional(pool) => {
                 // The n-th use of a pool stands for its n-th operation.
                 let uses = &mut used[pool as usize];
                 *uses += 1;
                 let pool = &self.optional.pools[pool as usize];
-                self.optional_indices[pool.calls[*uses - 1] as usize]
+                Some(self.optional_indices[pool.calls[*uses - 1] as usize])
             }
-            Change::ObjectState(..) => unreachable!("the order contains only operations"),
+            Change::ObjectState(..) => None,
         };
-        self.longest.iter().map(index).collect()
+        trail.iter().filter_map(index).collect()
     }
 }
 

@@ -74,7 +74,7 @@ fn compare(model: Model<'_>, calls: &[Call]) -> bool {
     if verdict == Some(false) {
         let starts = starts.clone();
         let segment = Segment { calls: calls.to_vec(), starts, settled: 0, recent: Vec::new() };
-        let last = shortest_prefix(model, &segment, u64::MAX);
+        let last = shortest_prefix(model, &segment, u64::MAX).last;
         let around = [last - 1, last].map(|line| whole(&prefix(calls, line)));
         assert_eq!(around, [Some(true), Some(false)], "{:#?}", text());
     }
