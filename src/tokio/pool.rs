@@ -19,6 +19,7 @@ use elara_sandbox::Escape;
 use elara_sandbox::posix::{Thread, is_pool_thread, refuse, skip_time, suspend};
 use tokio::task::coop::unconstrained;
 
+use crate::network::resolver;
 use crate::process::Process;
 
 /// After the end of its process, a thread may wait this often. Then it is killed.
@@ -41,6 +42,8 @@ pub(crate) struct Pool {
     next_wait: Option<Arc<Wait>>,
     /// The waits for futexes, with their addresses, from the oldest on.
     futexes: Vec<(usize, Arc<Wait>)>,
+    /// Whether a fault could hit a look-up when the threads were last run.
+    pub has_lookup_faults: bool,
 }
 
 /// One wait of a thread.
@@ -165,15 +168,20 @@ impl Process {
             is_due || wait.is_woken()
         };
         let mut ready: Vec<_> = self.pool().suspended.extract_if(.., is_ready).collect();
+        if ready.is_empty() {
+            return false;
+        }
         if ready.len() > 1 && !self.host.config.has_fifo_tasks() {
             Machine::current(|machine| machine.random().shuffle(&mut ready));
         }
 
-        let has_ready = !ready.is_empty();
+        let nodes = self.network().host.nodes;
+        self.pool().has_lookup_faults =
+            Machine::current(|machine| resolver::has_faults(machine, nodes));
         for (thread, _) in ready {
             self.resume(thread, now);
         }
-        has_ready
+        true
     }
 
     /// Whether the threads that have just run have woken the runtime or each other.
