@@ -312,6 +312,9 @@ impl Words<'_> {
                 None => format!("gets the acknowledgement of its {noun}"),
             },
             (Phase::Fail, _) => format!("learns that its {noun} has failed"),
+            (Phase::Info, _) if history.operation.is_read() => {
+                format!("gets no result for its {noun}")
+            }
             (Phase::Info, _) => format!("does not learn whether its {noun} took effect"),
         }
     }
