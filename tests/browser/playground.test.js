@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, readdirSync, statSync } from "node:fs";
+import { copyFileSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { inflateSync } from "node:zlib";
@@ -276,6 +276,94 @@ test("each other action is a click, and the caption says what it did", async (co
   }
 });
 
+const clock = (page) => page.locator("#stage time").innerText();
+
+/** Selects a node, and takes an action on it. */
+async function actOn(page, node, action) {
+  await press(page, "Escape");
+  await button(page, `Select ${node}`).click();
+  await act(page, button(page, action));
+}
+
+/** The caption that is shown, and the one after each press of the arrow key until the end. */
+async function remainingCaptions(page) {
+  const time = () => page.locator("#stage .track input").inputValue();
+  const captions = [];
+  for (let before = ""; before !== (await time()); await press(page, "ArrowRight")) {
+    before = await time();
+    captions.push(await caption(page));
+  }
+  return captions;
+}
+
+test("a write to a crashed node gets no answer, and the client tries the new leader",
+  async (context) => {
+  const page = await open(context, "#west-coast");
+  await drag(page, 1);
+  await actOn(page, "e1", "Crash");
+  await drag(page, 1);
+  const [, leader] = /([ew]\d): leader/.exec(await panelText(page, "cluster"));
+  await actOn(page, "e1", "Send a write");
+
+  const captions = await remainingCaptions(page);
+  assert.match(captions[0], /^c0 writes .*: it asks e1\.$/);
+  assert.match(captions[1], /^e1 does not answer in time, so c0 tries/);
+  assert.match(captions.at(-2), new RegExp(`^${leader} answers: c0 gets the acknowledgement`));
+  assert.match(captions.at(-1), new RegExp(`succeeded at ${leader}. You sent it to e1, which did`));
+});
+
+test("a read returns the visitor's write, and not a later one of the lesson", async (context) => {
+  const page = await open(context, "#heartbeat");
+  await drag(page, 1);
+  await actOn(page, "n3", "Send a write");
+  assert.match(await caption(page), /^c0 writes 40 /);
+  await drag(page, 1);
+  await actOn(page, "n3", "Send a read");
+  await drag(page, 1);
+  assert.match(await caption(page), /was answered by n3: 40\./);
+  assert.doesNotMatch(await panelText(page, "answers"), /writes 30/);
+});
+
+test("an action happens at the time that is shown, also long after the faults", async (context) => {
+  const page = await open(context, "#heartbeat~off");
+  await press(page, "ArrowRight", 4);
+  await act(page, page.locator(".plug"));
+  await drag(page, 1);
+  const shown = await clock(page);
+  assert.ok(parseFloat(shown) > 100, shown);
+  await actOn(page, "n2", "Crash");
+  assert.equal(await clock(page), shown);
+  assert.match(await caption(page), /n2 crashes/);
+});
+
+test("checks that pass without the lesson's fault say that it was cancelled", async (context) => {
+  const page = await open(context, "#west-coast~off");
+  await actOn(page, "e1", "Send a read");
+  await drag(page, 1);
+  assert.match(await caption(page), /cancelled the rest of the lesson, .* fault.*all checks pass/);
+});
+
+test("a crash during a partition is followed until the election after it", async (context) => {
+  const page = await open(context, "#west-coast");
+  await press(page, "ArrowRight", 4);
+  assert.match(await caption(page), /^The West misses its leader/);
+  await actOn(page, "e1", "Crash");
+  assert.match((await remainingCaptions(page)).join(" "), /are healed.* becomes leader/);
+});
+
+test("with another seed, each step of a lesson has its own caption", async (context) => {
+  for (const name of ["west-coast", "lamport-clock"]) {
+    const page = await open(context, `#${name}`);
+    await act(page, button(page, "the next seed"));
+    await page.locator("#stage .player").focus();
+    await press(page, "ArrowRight");
+    const captions = await remainingCaptions(page);
+    const isStale = (text, index) => text === captions[index - 1] || text.startsWith("Play or");
+    assert.deepEqual(captions.filter(isStale), []);
+    assert.match(captions.join(" "), /writes 20 .* reads key 0/);
+  }
+});
+
 test("space plays, also after a click on a button, and at the chosen speed", async (context) => {
   const page = await open(context, "#paxos");
   await page.clock.install({ time: 0 });
@@ -540,6 +628,29 @@ test("what is wrong with the text is shown under its line", async (context) => {
   await page.waitForSelector("#mistake", { state: "hidden" });
   await settled(page);
   assert.equal(await page.locator("#seed").inputValue(), "5");
+});
+
+test("a text with a mistake can be neither saved nor shared", async (context) => {
+  const page = await open(context, "#durable-vote");
+  const areDisabled = () =>
+    Promise.all(["Save scenario", "Copy link"].map((name) => button(page, name).isDisabled()));
+  await button(page, "Edit as text").click();
+  const text = await page.locator("textarea").inputValue();
+  await page.locator("textarea").fill(text.replace('"duration"', '"duratoin"'));
+  await page.waitForSelector("#mistake:visible");
+  assert.deepEqual(await areDisabled(), [true, true]);
+
+  // The click waits until the new text has run.
+  await page.locator("textarea").fill(text.replace(/"seed": \d+/, '"seed": 5'));
+  const download = page.waitForEvent("download");
+  await button(page, "Save scenario").click();
+  assert.equal(JSON.parse(readFileSync(await (await download).path(), "utf8")).seed, 5);
+
+  // A mistake in another field leaves the text as it was.
+  await page.locator("#seed").fill("no seed");
+  await page.locator("#seed").press("Enter");
+  await page.waitForSelector("#notice.wrong");
+  assert.deepEqual(await areDisabled(), [false, false]);
 });
 
 test("a run that was saved with the switch off opens with it off", async (context) => {

@@ -273,8 +273,10 @@ fn lesson(context: &RunContext<'_>) -> Option<Lesson> {
 /// The period of each action that was taken in the playground: from its time to that of the next.
 fn branch_periods(context: &RunContext<'_>, outcome: &Outcome) -> Vec<Range<Instant>> {
     let branches = &context.annotations.branches;
-    // The last period ends with the faults, unless an action comes after their end.
-    let faults_end = context.scenario.fault_window().to;
+    // The last period ends with the faults, unless an action comes after their end. It leaves out
+    // their last nanosecond, in which the playground adds operations only for the checkers.
+    let faults_end = context.scenario.fault_window().to.as_nanos().saturating_sub(1);
+    let faults_end = Instant::from_nanos(faults_end);
     let has_later_action = branches.iter().any(|at| *at >= faults_end);
     let end = if has_later_action { outcome.end } else { outcome.end.min(faults_end) };
     let actions = || branches.iter().copied().filter(|at| *at < end);
@@ -307,15 +309,19 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     let undeclared =
         optional.map(|(property, _)| property.name).filter(|name| !declared.contains(name));
 
+    let listed = outcome.verdicts.iter().filter(|(property, _)| scenario.checks.lists(property));
+
     let mut levels = scenario.levels();
     levels.retain(|level| !scenario.checks.removes(&level.property));
 
     Overview {
         annotations: Annotations { lesson: lesson(context), ..context.annotations.clone() },
         branches: branch_periods(context, outcome),
-        action_request: (scenario.workload.script.iter().flatten())
-            .rfind(|entry| entry.to.is_some() && context.annotations.branches.contains(&entry.at))
-            .cloned(),
+        action_requests: (scenario.workload.script.iter().flatten())
+            .filter(|entry| entry.to.is_some() && context.annotations.branches.contains(&entry.at))
+            .cloned()
+            .collect(),
+        listed: listed.map(|(property, _)| property.name).collect(),
         about: scenario.about.clone(),
         answer_within: scenario.service_level.map(|level| level.within),
         disk_capacity: scenario.disk.capacity,

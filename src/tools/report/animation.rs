@@ -34,7 +34,7 @@ mod pace;
 mod records;
 
 use elara_base::book::StateView;
-use elara_base::book::lesson::Lesson;
+use elara_base::book::lesson::{Lesson, LessonStep};
 use elara_base::primitives::ids::{GroupId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
@@ -68,7 +68,7 @@ pub struct Animation {
     pub panels: Vec<Panel>,
     /// The sentences below the panels, in order.
     pub captions: Vec<Caption>,
-    /// Whether these are the captions of a lesson.
+    /// Whether it is a lesson, whose reader steps from caption to caption.
     pub is_lesson: bool,
     /// The faults: when each begins and ends, in milliseconds of the animation, and its kind.
     faults: Vec<(u32, u32, &'static str)>,
@@ -173,6 +173,21 @@ impl Script<'_> {
         self.run.overview.annotations.lesson.as_ref()
     }
 
+    /// The steps of the lesson for this run; none if they were written for another run.
+    fn written_steps(&self) -> &[LessonStep] {
+        match self.lesson() {
+            Some(lesson) if self.run.without.is_empty() => &lesson.with,
+            Some(lesson) => &lesson.without,
+            None => &[],
+        }
+    }
+
+    /// Whether to show the leader that each member of a group names. A lesson about gossip or
+    /// failure detection has not introduced that leader, so only one that checks it shows it.
+    fn shows_named_leaders(&self) -> bool {
+        self.lesson().is_none() || self.run.overview.listed.contains(&"leader-agreement")
+    }
+
     /// The time of the first action in the playground. A lesson says nothing about later events.
     fn first_action(&self) -> Option<Instant> {
         self.run.overview.branches.first().map(|branch| branch.start)
@@ -272,7 +287,7 @@ impl Animation {
             };
         let has_steps = !steps.is_empty();
         let narration = Narration::of(&script, steps);
-        let is_lesson = narration.end.is_some() && script.lesson().is_some();
+        let is_lesson = script.lesson().is_some() && lesson_error.is_none();
 
         script.end = narration.end.map_or(Instant::MAX, |(_, ns)| Instant::from_nanos(ns));
         if let Some(lesson) = script.lesson() {

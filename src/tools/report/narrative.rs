@@ -6,6 +6,7 @@
 //! to a violation are not chosen here, but in `elara-explanation`.
 
 mod effects;
+pub(crate) mod requests;
 mod traced;
 
 use elara_base::claim::{Claim, Role};
@@ -31,8 +32,12 @@ pub(crate) enum Topic {
     FaultResults,
     /// Nodes that stop themselves.
     Exits,
-    /// New leaders and owners.
+    /// New leaders.
     Leaders,
+    /// The leader that each member of a group names.
+    Views,
+    /// Nodes that take over keys or partitions.
+    Owners,
     /// Candidates, and leaders that lose their quorum.
     Elections,
     /// The opinions of failure detectors.
@@ -43,6 +48,8 @@ pub(crate) enum Topic {
     CatchUps,
     /// Single operations.
     Clients,
+    /// The attempts of the requests that a user has sent in the playground.
+    Requests,
     /// Violations.
     Checks,
     /// Outages, detections and replays, which sum up a span of the run.
@@ -99,16 +106,15 @@ pub(crate) fn events(
 }
 
 /// The [`events`] of a run and the further ones of its trace, if `is_wanted` accepts their time and
-/// topic. With `shows_owners`, a node that takes over a partition counts as a new leader.
+/// topic.
 pub(crate) fn events_with_trace(
     run: &RunReport,
     words: &Words<'_>,
-    shows_owners: bool,
     is_wanted: impl Fn(Instant, Topic) -> bool,
 ) -> Vec<NotableEvent> {
     let mut events = events(run, words, Durations::Hidden);
     events.retain(|event| is_wanted(event.at, event.topic));
-    events.extend(traced::of(run, words, shows_owners, is_wanted));
+    events.extend(traced::of(run, words, is_wanted));
 
     events.sort_by_key(|event| event.at);
     events

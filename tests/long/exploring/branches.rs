@@ -1,7 +1,11 @@
 //! Visitors of the playground click on everything. No action may fail, change the past, or break a
-//! system whose patterns are on. One exception: an action in the recovery phase moves back to the
-//! start of that phase.
+//! system whose patterns are on. One exception: of the recovery phase, an action keeps only the
+//! healing and the clients' operations.
 
+use std::time::Duration;
+
+use elara_base::claim::Claim;
+use elara_base::claim::membership::Membership;
 use elara_base::history::Phase;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
@@ -65,6 +69,20 @@ impl Visit {
     /// The time of an action at a step of the lesson, from 1.
     fn time_of_step(&self, step: usize) -> Instant {
         self.time(self.animation.captions[step - 1].frame)
+    }
+
+    fn without_pattern(file: &str) -> Self {
+        Self::of(support::load_file(file), format!("{file} (off)"))
+    }
+
+    /// The time of an action in the last frame.
+    fn end(&self) -> Instant {
+        self.time(self.animation.frames.len() - 1)
+    }
+
+    /// All captions, each on its own line.
+    fn text(&self) -> String {
+        self.captions_before(Instant::MAX).join("\n")
     }
 
     fn last_caption(&self) -> &str {
@@ -164,16 +182,26 @@ impl Visit {
         let next = Self::of(support::parse_file(&path, file.as_bytes(), &[]).expect(&path), path);
 
         let Self { run, animation, path, .. } = &next;
-        let taken = *next.run.overview.annotations.branches.last().expect("it has the action");
-        assert!(taken == at || (self.scenario.fault_window().to < taken && taken < at), "{path}");
-        let at = taken;
+        assert_eq!(run.overview.annotations.branches.last(), Some(&at), "{path}");
 
+        // If all nodes are healed, even the first instant of the recovery phase stays the same.
+        let healing = Duration::from_nanos(self.run.overview.health.core().is_none().into());
+        let kept = at.min(self.scenario.fault_window().to + healing);
         let [before, after] = [self, &next].map(|visit| {
-            let events = visit.past(at).map(|event| Some((event.at, event.node, &event.fact)));
+            let events = visit.past(kept).map(|event| Some((event.at, event.node, &event.fact)));
             events.chain([None])
         });
         assert_eq!(before.zip(after).find(|(old, new)| old != new), None, "{path}");
-        if self.animation.is_lesson && self.run.overview.annotations.branches.is_empty() {
+        let [before, after] = [self, &next].map(|visit| {
+            let overview = &visit.run.overview;
+            let shown = Instant::from_nanos(at.as_nanos() - 1);
+            let nodes = overview.cluster.nodes();
+            nodes.map(|node| overview.health.absence(node, shown)).collect::<Vec<_>>()
+        });
+        assert_eq!(before, after, "{path}");
+        if self.animation.captions[0].sets_scene
+            && self.run.overview.annotations.branches.is_empty()
+        {
             assert_eq!(self.captions_before(at), next.captions_before(at), "{path}");
         }
         assert!(animation.frames.last().is_some_and(|last| last.ns > at.as_nanos()), "{path}");
@@ -281,7 +309,7 @@ fn random_sequences_of_actions_keep_the_past_and_break_nothing() {
 fn actions_keep_the_past_without_the_pattern_too() {
     let actions_max = effort::sample_size(1, ACTIONS_MAX);
     check_all((0..).zip(lessons()), |(seed, file)| {
-        visit_at_random(&Visit::of(support::load_file(&file), file + " (off)"), seed, actions_max);
+        visit_at_random(&Visit::without_pattern(&file), seed, actions_max);
     });
 }
 
@@ -332,7 +360,8 @@ fn the_caption_of_a_request_has_the_cluster_of_its_time() {
     // The partition heals before the animation ends.
     let west = lesson.act(lesson.time_of_step(4), &Action::Write("w1".into()));
     assert!(west.captions_before(Instant::MAX).join("\n").contains("are healed"));
-    let expected = "Your request, c1's write of 40 to key 0, failed (no-leader). When it was sent, \
+    let expected = "Your request, c1's write of 40 to key 0, failed (no-leader). You sent it to \
+        w1, which was not the leader, so c1 tried w2. When it was sent, \
         the side of c1 had 2 of 5 nodes: no majority.";
     assert!(west.last_caption().starts_with(expected), "{}", west.last_caption());
 }
@@ -346,6 +375,8 @@ fn a_write_to_a_paused_node_has_an_unknown_outcome() {
     let later = Instant::from_nanos(lesson.time_of_step(6).as_nanos() + 1_000_000);
     let written = paused.act(later, &Action::Write("n1".into()));
     assert!(written.last_caption().contains("unknown"), "{}", written.last_caption());
+    let timeout = "n1 does not answer in time, so c0 does not learn whether its write";
+    assert!(written.text().contains(timeout), "{}", written.text());
 }
 
 #[test]
@@ -364,7 +395,7 @@ fn the_last_caption_names_a_request_only_if_the_visitor_has_sent_it() {
         let end = written.time(written.animation.frames.len() - 1);
         let read = written.act(end, &Action::Read(node.clone()));
         let [write, query] = [&written, &read].map(|visit| {
-            let request = visit.run.overview.action_request.as_ref().expect("it has a request");
+            let request = visit.run.overview.action_requests.last().expect("it has a request");
             let operation = visit.scenario.workload.resolved(request).operation;
             let start = format!("Your request, c{}'s {}, ", request.client, noun(&operation));
             assert!(visit.last_caption().starts_with(&start), "{file}: {}", visit.last_caption());
@@ -406,8 +437,7 @@ fn healing_one_link_of_a_partition_leaves_the_others_cut() {
 
 #[test]
 fn a_lost_update_stays_lost_and_a_read_of_the_cart_shows_it() {
-    let file = "scenarios/lessons/version-vector.json";
-    let lesson = Visit::of(support::load_file(file), file.into());
+    let lesson = Visit::without_pattern("scenarios/lessons/version-vector.json");
     let end = lesson.time(lesson.animation.frames.len() - 1);
     let read = lesson.act(end, &Action::Read("n1".into()));
     assert_eq!(read.run.verdict, RunVerdict::Violation);
@@ -424,13 +454,129 @@ fn a_transaction_is_sent_with_new_values() {
 }
 
 #[test]
-fn an_action_in_the_recovery_phase_is_taken_at_its_beginning() {
+fn an_action_in_the_recovery_phase_is_taken_at_its_time_and_keeps_the_final_reads() {
     let visit = Visit::with_pattern("scenarios/lessons/write-ahead-log.json");
-    let branch = visit.branch(visit.run.final_reads_from(), &Action::PullPlug).unwrap();
-    assert_eq!(
-        branch.annotations.branches[0].since(visit.scenario.fault_window().to).as_nanos(),
-        1
-    );
+    let end = Instant::from_nanos(visit.run.virtual_ns);
+    let unplugged = visit.act(end, &Action::PullPlug);
+
+    let [before, after] = [&visit, &unplugged].map(|visit| {
+        let lines = visit.past(end).filter_map(|event| match &event.fact {
+            Fact::History(line) => Some((line.at, line.phase, &line.operation)),
+            _ => None,
+        });
+        lines.collect::<Vec<_>>()
+    });
+    assert!(before.iter().any(|(at, ..)| *at >= visit.run.final_reads_from()));
+    assert_eq!(before, after);
+}
+
+#[test]
+fn an_action_keeps_the_nodes_down_that_the_recovery_phase_has_switched_off() {
+    let file = "scenarios/lessons/west-coast.json";
+    let mut switched_off = 0;
+    for seed in 1..=4 {
+        let options = ["recovery-heals=core", &format!("seed={seed}")];
+        let set = |file: ScenarioFile, option: &&str| file.set(option).expect("it is valid");
+        let visit = Visit::of(options.iter().fold(with_pattern(file), set), format!("seed {seed}"));
+        for restart in &visit.offers(visit.run.final_reads_from())[1] {
+            visit.act(visit.run.final_reads_from(), restart);
+            switched_off += 1;
+        }
+    }
+    assert!(switched_off > 0);
+}
+
+#[test]
+fn captions_follow_a_request_from_the_chosen_node_to_the_one_that_answers() {
+    let lesson = Visit::with_pattern("scenarios/lessons/west-coast.json");
+    let redirected = lesson.act(lesson.end(), &Action::Write("e2".into()));
+    let expected = "c0 writes 40 to key 1: it asks e2\n\
+        e2 is not the leader, and redirects c0 to e1\n\
+        e1 answers: c0 gets the acknowledgement of its write of 40 to key 1\n\
+        Your request, c0's write of 40 to key 1, succeeded at e1. You sent it to e2, which was not \
+        the leader, so c0 tried e1.";
+    assert!(redirected.text().contains(expected), "{}", redirected.text());
+
+    let direct = lesson.act(lesson.end(), &Action::Read("e1".into()));
+    assert!(direct.last_caption().contains("was answered by e1: "), "{}", direct.text());
+    assert!(!direct.last_caption().contains("tried"), "{}", direct.text());
+}
+
+#[test]
+fn a_request_that_waits_for_its_client_outlasts_the_next_action() {
+    let lesson = Visit::with_pattern("scenarios/lessons/heartbeat.json");
+    let soon = |nanos| lesson.end() + Duration::from_nanos(nanos);
+    let written = lesson.act(soon(0), &Action::Write("n3".into()));
+    let read = written.act(soon(1), &Action::Read("n3".into()));
+    let paused = read.act(soon(2), &Action::Pause("n2".into()));
+    for part in ["your read of key 0 waits until c0 has finished", "c0 reads key 0: it asks n3"] {
+        assert!(paused.text().contains(part), "{}", paused.text());
+    }
+}
+
+#[test]
+fn no_operation_of_a_lesson_begins_after_an_action() {
+    check_all(lessons().iter().step_by(effort::sample_size(3, 1)), |file| {
+        let lesson = Visit::with_pattern(file);
+        let at = lesson.time_of_step(1);
+        let pause = lesson.offers(at)[2].pop().expect("a node runs");
+        let paused = lesson.act(at, &pause);
+
+        let shown = paused.past(paused.end()).filter(|event| event.at >= at);
+        let mut invocations = shown.filter_map(|event| match &event.fact {
+            Fact::History(line) if line.phase == Phase::Invoke => Some(line),
+            _ => None,
+        });
+        assert_eq!(invocations.next(), None, "{file}");
+    });
+}
+
+#[test]
+fn the_last_caption_says_whether_an_action_has_cancelled_a_part_of_the_lesson() {
+    for name in ["west-coast", "idempotent-receiver"] {
+        let lesson = Visit::with_pattern(&format!("scenarios/lessons/{name}.json"));
+        let read = Action::Read(lesson.scenario.cluster.names[0].clone());
+        let is_cancelled = |at| lesson.act(at, &read).last_caption().contains("cancelled");
+        assert!(is_cancelled(lesson.time(0)) && !is_cancelled(lesson.end()), "{name}");
+    }
+}
+
+#[test]
+fn a_slow_takeover_is_shown() {
+    let lesson = Visit::with_pattern("scenarios/lessons/emergent-leader.json");
+    let crashed = lesson.act(lesson.time_of_step(2), &Action::Crash("n1".into()));
+    assert!(crashed.text().contains("n3 names n2 leader"), "{}", crashed.text());
+}
+
+#[test]
+fn a_lesson_without_a_leader_names_none() {
+    let lesson = Visit::with_pattern("scenarios/lessons/gossip-dissemination.json");
+    let crashed = lesson.act(lesson.end(), &Action::Crash("n3".into()));
+    let restarted = crashed.act(crashed.end(), &Action::Restart("n3".into()));
+    let later = restarted.act(restarted.end(), &Action::Crash("n1".into()));
+
+    let is_view = |event: &Event| {
+        matches!(event.claim(), Some((_, Claim::Membership(Membership::Viewed { .. }))))
+    };
+    assert!(later.past(later.end()).any(is_view), "the nodes have a leader");
+    assert!(!later.text().contains("leader"), "{}", later.text());
+    let mut shapes = later.animation.panels.iter().flat_map(|panel| panel.at(usize::MAX));
+    assert_eq!(shapes.find(|shape| shape.contains("leader")), None);
+}
+
+#[test]
+fn a_read_without_an_answer_has_no_effect_to_wonder_about() {
+    let lesson = Visit::with_pattern("scenarios/lessons/lamport-clock.json");
+    let crashed = lesson.act(lesson.end(), &Action::Crash("n2".into()));
+    let text = crashed.act(crashed.end(), &Action::Read("n1".into())).text();
+    assert!(text.contains("gets no result for its read") && !text.contains("effect"), "{text}");
+}
+
+#[test]
+fn no_node_catches_up_with_an_entry_that_all_have_lost() {
+    let lesson = Visit::without_pattern("scenarios/lessons/power-failure.json");
+    let text = lesson.act(lesson.time_of_step(1), &Action::PullPlug).text();
+    assert!(text.contains("becomes leader") && !text.contains("caught up"), "{text}");
 }
 
 #[test]

@@ -34,7 +34,12 @@ fn the_captions_of_each_lesson_fit_both_runs() {
         let on = off.set("without=[]").expect("it is valid");
         for (scenario, verdict) in [(on, RunVerdict::Ok), (off, RunVerdict::Violation)] {
             let animation = animation(&scenario, RunOptions::default());
-            assert!(animation.is_lesson, "{name} ({verdict:?}): {}", animation.captions[0].text);
+            let first = &animation.captions[0];
+            assert!(
+                animation.is_lesson && first.sets_scene,
+                "{name} ({verdict:?}): {}",
+                first.text
+            );
             assert_eq!(animation.verdict, verdict, "{name}");
             assert!(animation.captions.is_sorted_by(|one, next| one.frame < next.frame), "{name}");
             for caption in &animation.captions {
@@ -111,13 +116,19 @@ fn compaction_moves_records_down_the_levels() {
 #[test]
 fn a_changed_run_does_not_show_the_captions_of_the_lesson() {
     let scenario = lesson("heartbeat");
+    let written = animation(&scenario, RunOptions::default()).captions;
+    let has_written_caption = |animation: Animation| {
+        let mut captions = animation.captions.iter();
+        captions.any(|caption| written.iter().any(|step| step.text == caption.text))
+    };
+
     let changed = scenario.set("network.loss=0.000001").expect("it is valid");
-    assert!(!animation(&changed, RunOptions::default()).is_lesson);
+    assert!(!has_written_caption(animation(&changed, RunOptions::default())));
 
     let seed = RunOptions { seed: Some(scenario.scenario.seed + 1), ..RunOptions::default() };
     let without = RunOptions { without: vec!["read-index".into()], ..RunOptions::default() };
     for options in [seed, without] {
-        assert!(!animation(&scenario, options).is_lesson);
+        assert!(!has_written_caption(animation(&scenario, options)));
     }
 }
 

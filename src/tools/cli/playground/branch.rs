@@ -8,7 +8,8 @@
 //!                    the past         the horizon
 //! ```
 //!
-//! The branch drops all later faults, because they were chosen for the original run. The action's
+//! The branch drops all later faults and scripted operations, because they were chosen for the
+//! original run, and would pass for effects of the action. The action's
 //! fault lasts until another action undoes it, or until the *horizon* ends: the few seconds for
 //! which the branch goes on. Only `PullPlug` ends by itself. The recovery phase heals the rest.
 
@@ -27,7 +28,7 @@ use elara_scenario::expectations::{Checks, Expectation};
 use elara_scenario::{Annotations, Scenario, ScenarioFile};
 use elara_simulation::client::script::{ScriptedOperation, script_from_trace};
 use elara_simulation::client::workload::ClientGroup;
-use elara_simulation::outcome::FaultSpan;
+use elara_simulation::outcome::{FaultOrigin, FaultSpan};
 use elara_simulation::world::cluster::NodeName;
 use elara_simulation::world::fault::{
     ConcreteFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
@@ -36,8 +37,9 @@ use elara_simulation::world::fault::{
 use elara_simulation::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
 use serde::{Deserialize, Serialize};
 
-/// The time for which an action has its effect: enough for a few elections.
-const HORIZON: Duration = Duration::from_secs(3);
+/// The time for which an action has its effect: enough for a few elections, or for gossiping nodes
+/// to remove a member.
+const HORIZON: Duration = Duration::from_secs(5);
 
 /// The name of the checker of a scenario's service level.
 const SERVICE_LEVEL: &str = "service-level";
@@ -91,8 +93,8 @@ struct Branch<'a> {
 }
 
 /// Returns a file whose run has the events of `run` before `at`, and takes the action at `at`.
-/// `run` is a run of `file` with its trace; it may have other patterns turned off. A fault or
-/// a request in the recovery phase is taken at the beginning of that phase instead.
+/// `run` is a run of `file` with its trace; it may have other patterns turned off. Of the
+/// recovery phase, the new run repeats only the healing and the clients' operations.
 ///
 /// # Errors
 /// A sentence, if the action is impossible at that time: a node that is down cannot crash.
@@ -116,28 +118,19 @@ pub fn branch(
     let lesson = run.overview.annotations.lesson.clone();
     let annotations = Annotations { lesson, ..file.annotations.clone() };
 
-    // The first moment after the recovery phase has healed the faults.
-    let healed = scenario.fault_window().to + Duration::from_nanos(1);
+    let mut branch = Branch { scenario, annotations, run, at };
     if let Action::Drop { from, to, number } = action
-        && healed < at
+        && branch.is_in_recovery()
     {
         // The fate of a message holds in any phase, so nothing else changes.
-        let mut branch = Branch { scenario, annotations, run, at };
         branch.drop_message([from, to], *number)?;
         branch.record_action_time();
         return Ok(ScenarioFile { scenario: branch.scenario, annotations: branch.annotations });
     }
 
-    let mut branch = Branch { scenario, annotations, run, at: at.min(healed) };
+    branch.remove_later_operations();
     // The spans of the run refer to faults by index, so an action ends them before any is removed.
-    let faults = match action {
-        // The node went down during the recovery phase. The action moves to the start of that
-        // phase, where the node runs anyway, so it needs no fault.
-        Action::Restart(name) if healed < at && branch.absence(branch.node(name)?).is_none() => {
-            Vec::new()
-        }
-        _ => branch.apply(action)?,
-    };
+    let faults = branch.apply(action)?;
     branch.keep_past();
 
     let Branch { mut scenario, annotations, .. } = branch;
@@ -227,6 +220,15 @@ impl<'a> Branch<'a> {
             [Some(one), Some(other)] => vec![Target::Region(one), Target::Region(other)],
             _ => sides.iter().map(list).collect(),
         }
+    }
+
+    /// The beginning of the run's recovery phase, until `set_horizon` moves it.
+    fn recovery(&self) -> Instant {
+        self.scenario.fault_window().to
+    }
+
+    fn is_in_recovery(&self) -> bool {
+        self.recovery() < self.at
     }
 
     /// The events before the action.
@@ -361,20 +363,34 @@ impl Branch<'_> {
     /// Keeps all that the run did before the action, and removes the later faults. The run then
     /// goes on for a few seconds, the *horizon*, before its final recovery phase heals all faults.
     ///
-    /// No fault can begin in the recovery phase, so a branch moves that phase behind its horizon. A
-    /// scenario cannot state the probes of that phase. So if it has begun, the branch keeps only
-    /// its healing, and takes the action right after that.
+    /// No fault can begin in the recovery phase, so a branch moves that phase behind its horizon.
+    /// If the phase has begun, faults and a script take the place of the part that is past.
     fn keep_past(&mut self) {
         self.remove_later_faults();
-        let recovery = self.scenario.fault_window().to;
-        if recovery < self.at && !self.scenario.faults.is_empty() {
-            let heal = ConcreteFault::Heal { target: Target::All };
-            self.scenario.faults.push(ScheduledFault::new(recovery, heal));
+        if self.is_in_recovery() {
+            self.repeat_healing();
         }
 
         self.set_horizon();
         self.remove_expectations();
         self.record_action_time();
+    }
+
+    /// Adds the faults that do what the recovery phase did at its beginning: it heals all nodes, or
+    /// else only a core, and may switch off others.
+    fn repeat_healing(&mut self) {
+        let recovery = self.recovery();
+        let overview = &self.run.overview;
+        let faults = &mut self.scenario.faults;
+
+        if !faults.is_empty() {
+            let target = overview.health.core().map_or(Target::All, Target::of);
+            faults.push(ScheduledFault::new(recovery, ConcreteFault::Heal { target }));
+        }
+        for span in overview.faults.iter().filter(|span| span.origin == FaultOrigin::RecoveryPhase)
+        {
+            faults.push(ScheduledFault::new(recovery, span.fault.clone()));
+        }
     }
 
     /// Records the time of the action. The scenario no longer has the run that it expects or
@@ -427,34 +443,26 @@ impl Branch<'_> {
     /// Ends the scenario at least `HORIZON` after the action, so that the action can take effect.
     /// If the clients' script lacks operations that checkers need, adds them at the very end.
     fn set_horizon(&mut self) {
+        // The effect may have to wait for a fault that ends by itself, such as a partition.
+        let fault_ends = self.active_faults().into_iter().map(|span| span.to);
+        let from = fault_ends.filter(|end| *end < self.recovery()).fold(self.at, Ord::max);
+
+        // A request waits until its client has finished or given up the earlier ones.
+        let script = self.scenario.workload.script.iter().flatten();
+        let waiting = script.count().saturating_sub(self.invoked_before(self.at).len());
+        let horizon = HORIZON.max(self.scenario.workload.timeout * (waiting as u32 + 1));
+
         let scenario = &mut self.scenario;
         // A role is a name that is bound to nodes at a set time. The run must last until then.
         let roles = scenario.cluster.roles.iter().map(|role| role.at);
-        // A request may have to wait until its client has given up the last one.
-        let horizon = HORIZON.max(scenario.workload.timeout);
-        let end = roles.fold(self.at + horizon, Ord::max);
-
-        let last_moment = |end: Instant| Instant::from_nanos(end.as_nanos().saturating_sub(1));
-        let old_last_moment = last_moment(scenario.fault_window().to);
+        let end = roles.fold(from + horizon, Ord::max);
         scenario.duration = end.since(Instant::ZERO);
         scenario.calm = scenario.calm.min(scenario.duration);
 
-        if let Some(script) = &mut scenario.workload.script {
-            // The operations that an earlier action has added below move with the horizon.
-            for entry in script.iter_mut() {
-                if entry.at == old_last_moment && entry.at > self.at {
-                    entry.at = last_moment(end);
-                }
-            }
-            script.retain(|entry| entry.at < end);
-        }
-
+        let last_moment = Instant::from_nanos(end.as_nanos() - 1);
         for operation in self.missing_operations() {
-            let entry = ScriptedOperation { client: 0, at: last_moment(end), to: None, operation };
-            let script = self.scenario.workload.script.get_or_insert_default();
-            if !script.contains(&entry) {
-                script.push(entry);
-            }
+            let entry = ScriptedOperation { client: 0, at: last_moment, to: None, operation };
+            self.scenario.workload.script.get_or_insert_default().push(entry);
         }
     }
 
@@ -493,6 +501,42 @@ impl Branch<'_> {
 impl Branch<'_> {
     fn client_count(&self) -> u32 {
         self.scenario.workload.groups().count() as u32
+    }
+
+    /// The operations that the clients have invoked before a time, as a script.
+    fn invoked_before(&self, until: Instant) -> Vec<ScriptedOperation> {
+        script_from_trace(self.past(), self.client_count(), until)
+    }
+
+    /// Removes the scripted operations that have not been invoked, except for the requests of
+    /// earlier actions that wait for their clients. A random workload goes on, unless the recovery
+    /// phase has ended it.
+    fn remove_later_operations(&mut self) {
+        let is_in_recovery = self.is_in_recovery();
+        let mut of_load = self.invoked_before(self.at);
+        let of_recovery =
+            of_load.split_off(of_load.partition_point(|entry| entry.at < self.recovery()));
+
+        let script = match &mut self.scenario.workload.script {
+            Some(script) => script,
+            None if is_in_recovery => self.scenario.workload.script.insert(of_load.clone()),
+            None => return,
+        };
+
+        // A client may be behind its script, so count its invocations instead of comparing times.
+        let mut invocations = SortedMap::<u32, usize>::new();
+        for entry in &of_load {
+            *invocations.entry(entry.client).or_default() += 1;
+        }
+        script.retain(|entry| {
+            let left = invocations.entry(entry.client).or_default();
+            let is_invoked = *left > 0;
+            *left = left.saturating_sub(1);
+
+            let is_waiting = !is_in_recovery && self.annotations.branches.contains(&entry.at);
+            entry.at < self.at && (is_invoked || is_waiting)
+        });
+        script.extend(of_recovery);
     }
 
     /// The operations of the run and of its script, sorted by their distance in time from the
@@ -548,8 +592,9 @@ impl Branch<'_> {
             .unwrap_or_else(|| Operation::new(functions::READ, write.key, Value::Nil))
     }
 
-    /// The operations that a script lacks for a verdict of all checkers: an update, and a read of a
-    /// register, because checkers of registers ignore a system's own functions.
+    /// The operations that a script lacks for a verdict of all checkers: an update, a read like
+    /// those of the run, and a read of a register, because checkers of registers ignore a system's
+    /// own functions.
     fn missing_operations(&self) -> Vec<Operation> {
         let Some(script) = &self.scenario.workload.script else { return Vec::new() };
         let mut missing = Vec::new();
@@ -564,6 +609,10 @@ impl Branch<'_> {
         let read = self.next_read();
         let standard = self.scenario.system.description.standard_functions;
         let is_custom = !functions::is_read(&read.function);
+        // The final reads that follow from an update are standard reads.
+        if is_custom && script.iter().all(|entry| entry.operation != read) {
+            missing.push(read.clone());
+        }
         if standard.contains(&functions::READ) && is_custom && read.key != Value::Nil {
             missing.push(Operation::new(functions::READ, read.key, Value::Nil));
         }
@@ -574,8 +623,7 @@ impl Branch<'_> {
     fn send(&mut self, operation: Operation, to: NodeId) {
         let at = self.at;
         if self.scenario.workload.script.is_none() {
-            self.scenario.workload.script =
-                Some(script_from_trace(self.past(), self.client_count(), at));
+            self.scenario.workload.script = Some(self.invoked_before(at));
         }
         if self.client_count() == 0 {
             let group = ClientGroup { count: 1, near: None, operations: Vec::new(), routing: None };
@@ -583,21 +631,7 @@ impl Branch<'_> {
         }
 
         let client = self.best_client(to);
-        let invoked = script_from_trace(self.past(), self.client_count(), at);
-        let invoked = invoked.iter().filter(|entry| entry.client == client).count();
         let script = self.scenario.workload.script.get_or_insert_default();
-
-        // The client may be behind its script. Drop its overdue entries that it has not invoked
-        // yet, or the new operation would queue behind them.
-        let mut due = 0;
-        script.retain(|entry| {
-            if entry.client != client || entry.at >= at {
-                return true;
-            }
-            due += 1;
-            due <= invoked
-        });
-
         script.push(ScriptedOperation { client, at, to: Some(NodeName::Fixed(to)), operation });
         script.sort_by_key(|entry| entry.at);
     }

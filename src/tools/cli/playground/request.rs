@@ -80,8 +80,7 @@ impl PageRequest {
                 file.annotations.failure = unchanged.annotations.failure;
                 let branched = branch(&file, &run, Instant::from_nanos(*ns), action)
                     .map_err(|reason| Failure::Other(format!("That is not possible: {reason}.")))?;
-                let branched_at = branched.annotations.branches.last().map(|at| at.as_nanos());
-                Ok(json!({ "text": branched.to_json(), "ns": branched_at }).to_string())
+                Ok(json!({ "text": branched.to_json() }).to_string())
             }
         }
     }

@@ -61,7 +61,9 @@ impl<'a> Beliefs<'a> {
                     self.initial.get(&source).is_some_and(|initial| note.text != initial);
                 (Topic::NewsOf(source), has_changed.then(|| words.resolve(&note.text)))
             }
-            Fact::Claimed(Claim::Membership(Membership::Viewed { leader, .. })) => {
+            Fact::Claimed(Claim::Membership(Membership::Viewed { leader, .. }))
+                if self.script.shows_named_leaders() =>
+            {
                 (Topic::Leader, Some(format!("leader: {}", words.node(*leader))))
             }
             Fact::Claimed(Claim::Membership(Membership::Thinks { of, opinion })) => (

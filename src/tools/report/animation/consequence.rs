@@ -17,6 +17,7 @@ use elara_base::words::{join_list, operations};
 use elara_run::report::Overview;
 
 use crate::animation::Script;
+use crate::narrative::requests::UserRequest;
 
 /// The pattern with which a write needs a majority.
 const MAJORITY_QUORUM: &str = "majority-quorum";
@@ -29,8 +30,9 @@ pub(super) fn sentences(script: &Script<'_>) -> Vec<String> {
     }
 
     if let Some(request) = request(script) {
-        let mut sentences = vec![outcome(script, request)];
-        sentences.extend(circumstances(script, request));
+        let mut sentences = vec![outcome(script, &request)];
+        sentences.extend(request.describe_other_nodes(script.end, &script.words));
+        sentences.extend(circumstances(script, &request.operation));
         return sentences;
     }
 
@@ -45,27 +47,26 @@ pub(super) fn sentences(script: &Script<'_>) -> Vec<String> {
 
 /// The user's latest request, unless it was over before the last action. The scenario's own
 /// operations are not the user's.
-pub(super) fn request<'a>(script: &'a Script<'_>) -> Option<&'a TracedOperation<'a>> {
+pub(super) fn request<'a>(script: &Script<'a>) -> Option<UserRequest<'a>> {
     let overview = &script.run.overview;
     let action = overview.branches.last()?;
-    let wanted = overview.action_request.as_ref()?;
-
-    // The client may first have to end an earlier operation.
-    let request = script.words.index().operations().iter().find(|operation| {
-        (wanted.at..action.end).contains(&operation.begin.at)
-            && operation.invoked.client == ClientId(wanted.client)
-            && operation.invoked.operation == wanted.operation
-    })?;
-    request.ended().is_none_or(|end| end.at >= action.start).then_some(request)
+    let request = UserRequest::all(overview, script.words.index()).pop()?;
+    request.operation.ended().is_none_or(|end| end.at >= action.start).then_some(request)
 }
 
 /// A sentence that says what the client knows about a request in the last frame.
-fn outcome(script: &Script<'_>, request: &TracedOperation<'_>) -> String {
+fn outcome(script: &Script<'_>, request: &UserRequest<'_>) -> String {
+    let by_node = |preposition| match request.answered_by {
+        Some(node) => format!(" {preposition} {}", script.words.node(node)),
+        None => String::new(),
+    };
+
+    let request = &request.operation;
     let invoked = &request.invoked.operation;
     let outcome = match request.ended().filter(|end| end.at <= script.end) {
         Some(end) if end.phase == Phase::Ok => match operations::answer(invoked, &end.operation) {
-            Some(answer) => format!("was answered with {answer}"),
-            None => "succeeded".to_owned(),
+            Some(answer) => format!("was answered{}: {answer}", by_node("by")),
+            None => format!("succeeded{}", by_node("at")),
         },
         Some(end) if end.phase == Phase::Fail => format!("failed ({})", end.reason),
         Some(_) if invoked.is_read() => "got no result".to_owned(),

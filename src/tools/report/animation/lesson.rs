@@ -57,14 +57,13 @@ impl Labels {
 
 /// The captions of the lesson for this run, or a sentence about the first one that does not fit it.
 pub(super) fn captions(script: &Script<'_>, lesson: &Lesson) -> Result<Vec<TimedCaption>, String> {
-    let steps = if script.run.without.is_empty() { &lesson.with } else { &lesson.without };
     let action = script.first_action().unwrap_or(Instant::MAX);
     let trace = &script.trace()[..script.trace().partition_point(|event| event.at < action)];
 
     // The number of events that the search has passed: the steps must match in order.
     let mut consumed = 0;
     let mut captions: Vec<TimedCaption> = Vec::new();
-    for (number, step) in (1..).zip(steps) {
+    for (number, step) in (1..).zip(script.written_steps()) {
         let earliest = Instant::ZERO + step.after.max(lesson.from);
         consumed = trace.partition_point(|event| event.at < earliest).max(consumed);
 

@@ -32,6 +32,9 @@ const LETTER_MS: u64 = 42;
 /// The animation begins this long before the first operation, fault or caption.
 const LEAD_IN_NS: u64 = 2_000_000;
 
+/// Without this sentence, a reader could conclude that the checks pass in spite of those faults.
+const CANCELLED: &str = "Your action cancelled the rest of the lesson, including any later fault";
+
 /// A moment of the run at which the panels are drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct AnimationFrame {
@@ -135,7 +138,8 @@ pub(super) fn plan(
         });
     let mut captions: Vec<Caption> = captions.collect();
     if !narration.has_conclusion {
-        let verdict = verdict(script, frames.len() - 1);
+        let verdict =
+            verdict(script, frames.len() - 1, narration.is_lesson_cancelled.then_some(CANCELLED));
         captions.retain(|caption| caption.text != verdict.text);
         captions.push(verdict);
     }
@@ -178,8 +182,9 @@ fn section_index(actions: &[u64], ns: u64) -> usize {
     actions.partition_point(|action| *action <= ns)
 }
 
-/// The last caption: the verdict. Without a violation, the outcome of the last action precedes it.
-fn verdict(script: &Script<'_>, frame: usize) -> Caption {
+/// The last caption: the verdict. Without a violation, the outcome of the last action and the
+/// `caveat` precede it.
+fn verdict(script: &Script<'_>, frame: usize, caveat: Option<&str>) -> Caption {
     let verdict = match (script.run.verdict, &*script.scene.violation) {
         (_, "") if script.run.difference.is_some() => "The run is not deterministic",
         (RunVerdict::Ok, _) if script.first_action().is_some() => {
@@ -198,7 +203,11 @@ fn verdict(script: &Script<'_>, frame: usize) -> Caption {
     };
     let is_wrong = script.run.verdict == RunVerdict::Violation;
 
-    let mut sentences = if is_wrong { Vec::new() } else { consequence::sentences(script) };
+    let mut sentences = Vec::new();
+    if !is_wrong {
+        sentences.extend(consequence::sentences(script));
+        sentences.extend(caveat.map(str::to_owned));
+    }
     sentences.push(verdict.to_owned());
     Caption { frame, text: sentences.join(". "), is_wrong, sets_scene: false }
 }

@@ -10,19 +10,21 @@ use elara_base::trace::{Event, Fact, LinkSet, LossReason};
 use elara_base::words::{Words, join_list};
 use elara_run::report::{Overview, RunReport};
 
+use crate::narrative::requests::UserRequest;
 use crate::narrative::{NotableEvent, Topic};
 
 /// Describes only the events that `is_wanted` accepts, because a trace may have millions.
 pub(super) fn of(
     run: &RunReport,
     words: &Words<'_>,
-    shows_owners: bool,
     is_wanted: impl Fn(Instant, Topic) -> bool,
 ) -> Vec<NotableEvent> {
+    let requests = UserRequest::all(&run.overview, words.index());
+
     let mut events = Vec::new();
     for event in &run.recording.trace {
-        let Some(topic) = topic(event, words, shows_owners) else { continue };
-        if !is_wanted(event.at, topic) {
+        let Some(topic) = topic(event, words) else { continue };
+        if !is_wanted(event.at, topic) || requests.iter().any(|request| request.has_event(event)) {
             continue;
         }
         let Some(text) = text(&run.overview, event, words) else { continue };
@@ -33,7 +35,9 @@ pub(super) fn of(
         events.push(NotableEvent { at: event.at, topic, text, cut_after });
     }
 
-    events.extend(recoveries(run, words).filter(|event| is_wanted(event.at, event.topic)));
+    let attempts = requests.iter().flat_map(|request| request.events(words));
+    let others = recoveries(run, words).chain(attempts);
+    events.extend(others.filter(|event| is_wanted(event.at, event.topic)));
     events
 }
 
@@ -43,16 +47,22 @@ fn recoveries<'a>(
     run: &'a RunReport,
     words: &'a Words<'_>,
 ) -> impl Iterator<Item = NotableEvent> + 'a {
-    // The highest committed index of each group, and the index that each late replica must reach.
-    let mut committed = SortedMap::new();
+    // The latest entry that each replica has appended at each index: its generation and digest.
+    let mut logs = SortedMap::<_, SortedMap<LogIndex, _>>::new();
+    // The last committed entry of each group, and the one that each late replica must get.
+    let mut committed = SortedMap::<_, (LogIndex, _)>::new();
     let mut behind = SortedMap::new();
 
     run.recording.trace.iter().filter_map(move |event| {
         let (node, claim) = event.claim()?;
         let (topic, clause) = match *claim {
+            Claim::Append { index, generation, digest } => {
+                logs.entry((node, event.group)).or_default().insert(index, (generation, digest));
+                return None;
+            }
             Claim::Recovered { last, .. } if words.index().follows_restart(event) => {
                 behind.remove(&(node, event.group));
-                if let Some(&goal) = committed.get(&event.group).filter(|goal| **goal > last) {
+                if let Some(&goal) = committed.get(&event.group).filter(|(goal, _)| *goal > last) {
                     behind.insert((node, event.group), goal);
                 }
                 // Nodes without a log recover at index 0 too.
@@ -65,11 +75,21 @@ fn recoveries<'a>(
                 )
             }
             Claim::Commit { index } => {
-                let highest = committed.entry(event.group).or_insert(index);
-                *highest = index.max(*highest);
+                let entry_at = |index| logs.get(&(node, event.group))?.get(&index).copied();
+                if committed.get(&event.group).is_none_or(|(highest, _)| *highest <= index) {
+                    committed.insert(event.group, (index, entry_at(index)));
+                }
 
-                let goal = *behind.get(&(node, event.group)).filter(|goal| **goal <= index)?;
+                let (goal, wanted) = *behind.get(&(node, event.group))?;
+                if index < goal {
+                    return None;
+                }
                 behind.remove(&(node, event.group));
+                // If the committed entry was lost, a new leader has put another one at its index.
+                // A node that has got a snapshot has appended neither.
+                if entry_at(goal).zip(wanted).is_some_and(|(own, wanted)| own != wanted) {
+                    return None;
+                }
                 (Topic::CatchUps, format!("has caught up with the log, through index {}", goal.0))
             }
             _ => return None,
@@ -80,7 +100,7 @@ fn recoveries<'a>(
 }
 
 /// The topic of an event; `None` if it is not notable.
-fn topic(event: &Event, words: &Words<'_>, shows_owners: bool) -> Option<Topic> {
+fn topic(event: &Event, words: &Words<'_>) -> Option<Topic> {
     Some(match &event.fact {
         Fact::Severed(_) | Fact::Started { incarnation: 2.. } | Fact::Resumed => {
             Topic::FaultResults
@@ -91,8 +111,8 @@ fn topic(event: &Event, words: &Words<'_>, shows_owners: bool) -> Option<Topic> 
         {
             Topic::FaultResults
         }
-        Fact::Claimed(Claim::Membership(Membership::Viewed { .. })) => Topic::Leaders,
-        Fact::Claimed(Claim::Ownership(Ownership::Owns { .. })) if shows_owners => Topic::Leaders,
+        Fact::Claimed(Claim::Membership(Membership::Viewed { .. })) => Topic::Views,
+        Fact::Claimed(Claim::Ownership(Ownership::Owns { .. })) => Topic::Owners,
         Fact::Claimed(
             Claim::Role { role: Role::Candidate, .. }
             | Claim::Role { reason: Some(RoleEvent::QuorumLost), .. },

@@ -7,7 +7,7 @@ import { fieldTable, fieldsAfter, isInGap } from "./state.js";
 
 /** @typedef {import("./player.js").Animation} Animation */
 /** @typedef {import("./player.js").Spot} Spot */
-/** @typedef {string | Record<string, unknown>} Action as in `src/core/explore/branch.rs` */
+/** @typedef {string | Record<string, unknown>} Action as in `src/tools/cli/playground/branch.rs` */
 /** @typedef {{ node?: string, message?: number }} Selected a node's name, or a message's event */
 /**
  * @typedef {object} Inspection

@@ -7,6 +7,8 @@ export class Editor {
   mistake = null;
   /** Whether the visitor has typed since the last call of `changed`. */
   isTyping = false;
+  /** Whether the text is not that of the run: it has a mistake, or has not run yet. */
+  isAhead = false;
 
   /**
    * @param {HTMLTextAreaElement} input
@@ -20,7 +22,7 @@ export class Editor {
     let pause = 0;
     input.addEventListener("input", () => {
       clearTimeout(pause);
-      this.isTyping = true;
+      this.isTyping = this.isAhead = true;
       pause = setTimeout(() => {
         this.isTyping = false;
         changed(input.value);
@@ -36,6 +38,12 @@ export class Editor {
    */
   show(text) {
     if (!this.isTyping && this.input.value !== text) this.input.value = text;
+    this.accept();
+  }
+
+  /** Notes that the text has run, unless the visitor has typed more since. */
+  accept() {
+    this.isAhead = this.isTyping;
     this.blame(null);
   }
 
@@ -45,6 +53,7 @@ export class Editor {
     this.mark.hidden = !mistake;
     this.input.setAttribute("aria-invalid", String(Boolean(mistake)));
     if (!mistake) return;
+    this.isAhead = true;
     this.mark.textContent = `${" ".repeat(mistake.column - 1)}▲ ${mistake.message}`;
     const { scrollTop, clientHeight } = this.input;
     const top = mistake.line * this.lineHeight();

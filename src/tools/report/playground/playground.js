@@ -107,7 +107,7 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0, isTyp
   if (!outline) current.shown = shown;
   if (keep) await remember(from, signal);
   if (signal.aborted) return;
-  if (isTyped) editor.blame(null);
+  if (isTyped) editor.accept();
   else editor.show(text ?? data.scenario ?? "");
   introduce(lesson, catalog);
   stage(
@@ -212,7 +212,7 @@ function stage(animations, digests, from) {
 }
 
 /**
- * Branches the run that is shown. `src/core/explore/branch.rs` edits the scenario.
+ * Branches the run that is shown. `src/tools/cli/playground/branch.rs` edits the scenario.
  *
  * @param {import("../page/inspector.js").Action} action
  * @param {number} seen the visitor has seen all events up to this time, so the action comes after
@@ -227,10 +227,9 @@ async function onAction(action, seen) {
   const branch = { ns: seen + 1, action };
   const set = selected() === current.data ? [] : ["without=[]", "expect=ok"];
   const request = { want: { branch }, ...sourceOf(current), set };
-  // An action in the recovery phase is taken at an earlier time.
-  const { text, ns, error } = await engine.ask(request, signal);
+  const { text, error } = await engine.ask(request, signal);
   if (error) return refuse(error);
-  await go({ ...current, text }, { from: ns });
+  await go({ ...current, text }, { from: branch.ns });
   const [doubt] = selected()?.run["unknown-because"] ?? [];
   if (doubt) tell(`In the end, not everything could be checked: ${doubt}.`);
 }
@@ -361,10 +360,16 @@ async function redraw() {
   show(byId("page"), shown, { onEvent, hasPlayer: true, side: sideNow() });
 }
 
+/** The file and the link have the run that is shown, so they wait for a text that has no run. */
+function offerExports() {
+  for (const id of ["save", "share"]) byId(id).disabled = !current.data || editor.isAhead;
+}
+
 /** What can be changed about the run that is shown. */
 function controls() {
   const { name, text, data, scenario } = current;
-  for (const id of ["save", "share", "seed", "earlier", "later"]) byId(id).disabled = !data;
+  for (const id of ["seed", "earlier", "later"]) byId(id).disabled = !data;
+  offerExports();
   const hadCaptions = !isOwn() || captioned !== undefined;
   byId("uncaptioned").hidden = !scenario?.lesson || captionsOf(scenario) !== "" || !hadCaptions;
   if (!data || !scenario) {
@@ -544,6 +549,7 @@ byId("earlier").onclick = () => move(-1n);
 byId("later").onclick = () => move(1n);
 byId("undo").onclick = () => history.back();
 byId("edit").onclick = () => unfold(byId("editor").hidden);
+byId("json").oninput = offerExports;
 byId("share").onclick = share;
 byId("save").onclick = save;
 byId("details").ontoggle = redraw;
