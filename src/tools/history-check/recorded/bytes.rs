@@ -109,6 +109,26 @@ impl<R: Read> Bytes<R> {
         Ok(byte)
     }
 
+    /// The next bytes, as far as they have been read.
+    pub fn buffered(&self) -> &[u8] {
+        &self.buffer[self.position..self.end]
+    }
+
+    /// Consumes `count` of the [buffered](Self::buffered) bytes.
+    pub fn skip(&mut self, count: usize) -> Result<(), LineError> {
+        assert!(count > 0, "an entry is not empty");
+        let skipped = &self.buffered()[..count];
+        if skipped.contains(&b'\n') || skipped.contains(&b'\r') {
+            return (0..count).try_for_each(|_| self.next().map(drop));
+        }
+
+        self.position += count;
+        self.entry_size += count as u64;
+        self.column += count as u64;
+        self.follows_cr = false;
+        Ok(())
+    }
+
     /// Consumes bytes while `predicate` returns true.
     pub fn take_while(&mut self, predicate: impl Fn(u8) -> bool) -> Result<Vec<u8>, LineError> {
         let mut taken = Vec::new();

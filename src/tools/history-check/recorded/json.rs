@@ -3,6 +3,7 @@
 //! This module finds the objects, and `serde_json` parses each. Values stay raw text until their
 //! kind is known, so numbers are never converted to floating point: 2^64 + 1 keeps its digits.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, Read};
 
@@ -92,14 +93,23 @@ fn skip_whitespace(bytes: &mut Bytes<impl Read>) -> Result<Option<u8>, LineError
 
 /// Reads an entry; the next byte is its `{`.
 fn read_entry(bytes: &mut Bytes<impl Read>, fields: &mut Fields) -> Result<(), LineError> {
+    // Most entries are valid, and in the buffer as a whole. The others are read byte by byte, which
+    // also finds the position of an error.
+    let mut entries = serde_json::Deserializer::from_slice(bytes.buffered()).into_iter();
+    if let Some(Ok(pairs)) = entries.next() {
+        insert_all(pairs, fields)?;
+        return bytes.skip(entries.byte_offset());
+    }
+
     let mut input = EntryInput { line: bytes.line(), column: bytes.column(), bytes };
     let raw = Box::<RawValue>::deserialize(&mut serde_json::Deserializer::from_reader(&mut input));
     let raw = raw.map_err(|error| input.error(&error))?;
+    insert_all(decode(raw.get(), fields.line)?, fields)
+}
 
-    let line = fields.line;
-    let Pairs(pairs) = decode(raw.get(), line)?;
-    for (key, raw) in pairs {
-        fields.insert(&key, parse_value(raw, 1, line)?)?;
+fn insert_all(Pairs(pairs): Pairs<'_>, fields: &mut Fields) -> Result<(), LineError> {
+    for (Text(key), raw) in pairs {
+        fields.insert(&key, parse_value(raw, 1, fields.line)?)?;
     }
     Ok(())
 }
@@ -182,7 +192,7 @@ fn parse_value(raw: &RawValue, depth: usize, line: u64) -> Result<Value, LineErr
         }
         b'{' => {
             let Pairs(pairs) = decode(text, line)?;
-            let pairs = pairs.into_iter().map(|(key, raw)| {
+            let pairs = pairs.into_iter().map(|(Text(key), raw)| {
                 Ok(Value::list([Value::Text(key.into()), parse_value(raw, depth + 1, line)?]))
             });
             pairs.collect::<Result<_, _>>().map(sorted_list)
@@ -196,7 +206,7 @@ fn parse_value(raw: &RawValue, depth: usize, line: u64) -> Result<Value, LineErr
 
 /// The value of a text in quotes, with JSON's escapes.
 pub(super) fn parse_string(quoted: &str, line: u64) -> Result<Value, LineError> {
-    decode::<String>(quoted, line).map(|text| Value::Text(text.into()))
+    decode(quoted, line).map(|Text(text)| Value::Text(text.into()))
 }
 
 /// Decodes one level of a value, in which only the escapes can still be invalid.
@@ -209,9 +219,13 @@ fn decode<'a, T: Deserialize<'a>>(text: &'a str, line: u64) -> Result<T, LineErr
     })
 }
 
+/// A text, which is copied only if it has escapes.
+#[derive(serde::Deserialize)]
+struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
+
 /// The pairs of an object. Unlike a map, it keeps duplicate keys.
 #[derive(Default)]
-struct Pairs<'a>(Vec<(String, &'a RawValue)>);
+struct Pairs<'a>(Vec<(Text<'a>, &'a RawValue)>);
 
 impl<'a> Deserialize<'a> for Pairs<'a> {
     fn deserialize<D: Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
