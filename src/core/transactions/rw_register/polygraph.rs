@@ -344,7 +344,7 @@ impl Polygraph<'_> {
     fn solve(&self) -> Result<(), OrderError> {
         let pairs = self.constraint_count();
         // No order is decided yet, so there are no extra edges.
-        if pairs == 0 || self.is_serial(&[]) {
+        if pairs == 0 || self.is_serial(&[], serial::RETREATS_MAX) {
             return Ok(());
         }
 

@@ -19,7 +19,7 @@ impl Backtracking<'_> {
     pub(super) fn run(&mut self, assignment: &Assignment) -> Option<bool> {
         let Some(&(one, other)) = assignment.constraints.first() else { return Some(true) };
         // A greedy serial execution often finds an order for all remaining pairs at once.
-        if self.part.is_serial(&assignment.edges) {
+        if self.part.is_serial(&assignment.edges, 0) {
             return Some(true);
         }
 
