@@ -37,7 +37,7 @@ pub use set::Set;
 /// Whether an operation can change an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// It never changes the state.
+    /// It never changes the state. It may only reveal a state that was unknown until then.
     ReadOnly,
     /// It may change the state.
     Update,

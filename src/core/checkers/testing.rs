@@ -1,5 +1,6 @@
 //! The helpers of the tests of checkers.
 
+pub(crate) mod clients;
 pub(crate) mod random;
 mod script;
 

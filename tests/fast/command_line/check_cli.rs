@@ -243,15 +243,15 @@ fn an_undecided_history_is_unknown_with_its_reason() {
     assert!(why.contains("no operation") && why.contains("1 entries were ignored"), "{why}");
 
     // Writes of unknown outcome by many, and a read that none of them explains alone.
-    let adds = (0..10).map(|n| format!("{{:process {n} :type :invoke :f :add :value {}}}", 1 << n));
+    let adds = (0..10).map(|n| format!("{{:process {n} :type :invoke :f :add :value {}}}", 2 << n));
     let mut hard = adds.collect::<Vec<_>>().join("\n");
     hard += "\n";
-    hard += "{:process 99 :type :invoke :f :read}\n{:process 99 :type :ok :f :read :value 1024}\n";
+    hard += "{:process 99 :type :invoke :f :read}\n{:process 99 :type :ok :f :read :value 1023}\n";
 
     let spent = json_report(&["--model", "counter", "--budget", "10"], &hard);
     assert!(spent["unknown-because"].to_string().contains("the budget of 10 steps is spent"));
     let timed = json_report(&["--model", "counter", "--for", "1m"], &hard);
-    assert_eq!(timed["verdict"], "violation", "all of them together are 1,023");
+    assert_eq!(timed["verdict"], "violation", "all sums are even");
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod browser;
 mod check_claims;
 mod check_cli;
 mod check_forms;
+mod check_generated;
 mod check_workloads;
 mod cli;
 mod compare;

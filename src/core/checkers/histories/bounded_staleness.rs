@@ -57,8 +57,7 @@ pub fn check<S: SequentialSpecification + ?Sized>(
     options: SearchOptions,
 ) -> HistoryVerdict {
     let recording = Recording::from_history(history, specification);
-    // To the models of banks and of transactions, every operation is an update.
-    let is_read = |call: &Call| call.effect == Effect::ReadOnly || call.operation.is_read();
+    let is_read = |call: &Call| call.effect == Effect::ReadOnly;
     check_relaxed(recording, specification, bound, is_read, options)
 }
 

@@ -36,6 +36,14 @@
 //!    the state, it may as well not have taken effect. So the search does not try this order.
 //! 6. An operation of unknown outcome that overwrites the state is tried only right before an
 //!    operation that needs the new state.
+//! 7. An operation of unknown outcome waits while an answered one with the same input and the same
+//!    effect may be next: the two could swap places. This holds for linearizability only.
+//!
+//! # Stalls
+//!
+//! If the search makes no progress for a while, it first looks for an answer that is impossible in
+//! any order (`refutation.rs`). Then it tries its remaining steps in another order
+//! (`search/best_first.rs`).
 
 mod classes;
 mod explain;
@@ -44,6 +52,7 @@ mod memo;
 mod optional;
 mod reachability;
 mod recording;
+mod refutation;
 mod search;
 
 pub(super) use explain::{LongestOrder, describe};

@@ -82,9 +82,11 @@ impl SequentialSpecification for Bank {
     }
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
-        // The first read sets the state.
-        let known = [functions::TRANSFER, functions::READ, functions::BALANCES];
-        known.contains(&&*operation.function).then_some(Effect::Update)
+        match &*operation.function {
+            functions::READ | functions::BALANCES => Some(Effect::ReadOnly),
+            functions::TRANSFER => Some(Effect::Update),
+            _ => None,
+        }
     }
 
     fn step(&self, state: &Value, operation: &Operation) -> Option<(Value, Value)> {

@@ -2,7 +2,7 @@
 
 use elara_base::history::{Operation, Value, functions};
 
-use crate::models::{Effect, RequiredState, SequentialSpecification};
+use crate::models::{Effect, RemainingOperation, RequiredState, SequentialSpecification};
 
 const ADD: &str = "add";
 
@@ -73,6 +73,38 @@ impl SequentialSpecification for Counter {
             }
             _ => RequiredState::Depends,
         }
+    }
+
+    /// Each read must return a number between the least and the most that the additions before it
+    /// can leave.
+    fn is_dead_end<'a>(
+        &self,
+        state: &Value,
+        lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+    ) -> bool {
+        let Some(current) = state.as_int() else { return false };
+        let (reads, updates): (Vec<_>, Vec<_>) =
+            lookahead().into_iter().partition(|next| next.operation.function == functions::READ);
+        let additions: Vec<_> = updates
+            .iter()
+            .map(|update| (update, i128::from(update.operation.value.as_int().unwrap_or(1))))
+            .collect();
+
+        reads.iter().filter(|read| read.is_required).any(|read| {
+            let Some(answer) = read.answer.and_then(Value::as_int) else { return true };
+            let mut least = i128::from(current);
+            let mut most = least;
+            for &(addition, delta) in &additions {
+                if addition.must_precede(read) {
+                    least += delta;
+                    most += delta;
+                } else if addition.may_precede(read) {
+                    least += delta.min(0);
+                    most += delta.max(0);
+                }
+            }
+            !(least..=most).contains(&i128::from(answer))
+        })
     }
 }
 

@@ -1,8 +1,11 @@
 //! A string under a key, as in Porcupine's key-value model.
 
-use elara_base::history::{Operation, Value};
+use std::sync::Arc;
 
-use crate::models::{Effect, RequiredState, SequentialSpecification};
+use elara_base::history::{Operation, Value};
+use elara_base::primitives::sorted::SortedSet;
+
+use crate::models::{Effect, RemainingOperation, RequiredState, SequentialSpecification};
 
 const GET: &str = "get";
 const PUT: &str = "put";
@@ -85,6 +88,63 @@ impl SequentialSpecification for Kv {
             _ => true,
         }
     }
+
+    /// The answer of each `get` must begin with the state or with the value of a remaining `put`,
+    /// and continue with the values of remaining appends.
+    fn is_dead_end<'a>(
+        &self,
+        state: &Value,
+        lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+    ) -> bool {
+        let Value::Text(state) = state else { return false };
+        let lookahead = lookahead();
+        let with_text = |function: &str| -> Vec<Piece<'_, 'a>> {
+            let calls = lookahead.iter().filter(|next| next.operation.function == function);
+            let pieces = calls.filter_map(|call| {
+                let value = if function == GET { call.answer? } else { &call.operation.value };
+                let Value::Text(text) = text(value)? else { return None };
+                Some(Piece { call, text })
+            });
+            pieces.collect()
+        };
+        let [gets, puts, appends] = [GET, PUT, APPEND].map(with_text);
+
+        gets.iter().filter(|get| get.call.is_required).any(|get| {
+            let is_replaced = puts.iter().any(|put| put.call.must_precede(get.call));
+            let puts = puts.iter().filter(|put| put.call.may_precede(get.call));
+            let fronts = puts.map(|put| &put.text).chain((!is_replaced).then_some(state));
+            let fronts = fronts.filter(|front| get.text.starts_with(&***front));
+            !can_complete(get, fronts.map(|front| front.len()).collect(), &appends)
+        })
+    }
+}
+
+/// An operation, and the text that it stores or returns.
+struct Piece<'p, 'a> {
+    call: &'p RemainingOperation<'a>,
+    text: Arc<str>,
+}
+
+/// Whether appends can extend a beginning of the answer of `get`, of one of these lengths, to the
+/// whole answer. Each append may be used repeatedly, so `true` proves nothing.
+fn can_complete(
+    get: &Piece<'_, '_>,
+    mut lengths: SortedSet<usize>,
+    appends: &[Piece<'_, '_>],
+) -> bool {
+    while let Some(&length) = lengths.first() {
+        let rest = &get.text[length..];
+        if rest.is_empty() {
+            return true;
+        }
+        for append in appends {
+            if append.call.may_precede(get.call) && rest.starts_with(&*append.text) {
+                lengths.insert(length + append.text.len());
+            }
+        }
+        lengths.remove(&length);
+    }
+    false
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use elara_base::history::functions::TRANSACTION;
 use elara_base::history::{Operation, Value};
 
-use crate::models::{Effect, SequentialSpecification};
+use crate::models::{Effect, RemainingOperation, SequentialSpecification};
 
 /// Registers with `txn`, a list of steps `["r", key, nil]` and `["w", key, value]`; all nil at
 /// first. Unlike in the transaction workload `rw-register`, a value may be written repeatedly.
@@ -52,16 +52,31 @@ impl Registers {
     /// Executes a step. Returns it with the value that it read or wrote.
     fn step(&mut self, step: &Value) -> Option<Value> {
         let [function, key, value] = step.elements() else { return None };
-        let value = match function {
-            Value::Text(name) if matches!(&**name, "r" | "read") => self.get(key),
-            Value::Text(name) if matches!(&**name, "w" | "write") => {
+        let value = match effect_of(function)? {
+            Effect::ReadOnly => self.get(key),
+            Effect::Update => {
                 self.set(key, value);
                 value.clone()
             }
-            _ => return None,
         };
         Some(Value::list([function.clone(), key.clone(), value]))
     }
+}
+
+fn effect_of(function: &Value) -> Option<Effect> {
+    match function {
+        Value::Text(name) if matches!(&**name, "r" | "read") => Some(Effect::ReadOnly),
+        Value::Text(name) if matches!(&**name, "w" | "write") => Some(Effect::Update),
+        _ => None,
+    }
+}
+
+/// The key and the value of each step of a transaction that has this effect.
+fn accesses(transaction: &Value, effect: Effect) -> impl Iterator<Item = (&Value, &Value)> {
+    transaction.elements().iter().filter_map(move |step| match step.elements() {
+        [function, key, value] if effect_of(function) == Some(effect) => Some((key, value)),
+        _ => None,
+    })
 }
 
 impl SequentialSpecification for MultiRegister {
@@ -76,7 +91,9 @@ impl SequentialSpecification for MultiRegister {
     }
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
-        (operation.function == TRANSACTION).then_some(Effect::Update)
+        let has_writes = accesses(&operation.value, Effect::Update).next().is_some();
+        let effect = if has_writes { Effect::Update } else { Effect::ReadOnly };
+        (operation.function == TRANSACTION).then_some(effect)
     }
 
     fn step(&self, state: &Value, operation: &Operation) -> Option<(Value, Value)> {
@@ -84,6 +101,39 @@ impl SequentialSpecification for MultiRegister {
         let steps = operation.value.elements().iter().map(|step| registers.step(step));
         let answer = steps.collect::<Option<Vec<Value>>>()?;
         Some((registers.encode(), Value::list(answer)))
+    }
+
+    /// Each read needs a source of its value, the state or a write, that no write must replace
+    /// before the read.
+    fn is_dead_end<'a>(
+        &self,
+        state: &Value,
+        lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+    ) -> bool {
+        let registers = Registers::decode(state);
+        let lookahead = lookahead();
+        let mut writes = Vec::new();
+        for writer in &lookahead {
+            let written = accesses(&writer.operation.value, Effect::Update);
+            writes.extend(written.map(|(key, value)| (key, value, writer)));
+        }
+        writes.sort_unstable_by_key(|&(key, ..)| key);
+
+        let has_source = |reader: &RemainingOperation<'_>, key: &Value, value: &Value| {
+            let first = writes.partition_point(|&(other, ..)| other < key);
+            let of_key = writes[first..].iter().take_while(|&&(other, ..)| other == key);
+            let mut earlier = of_key.clone().filter(|(.., writer)| writer.must_precede(reader));
+            let mut sources = of_key.filter(|&&(_, written, _)| written == value);
+
+            sources.any(|(.., source)| {
+                let is_replaced = || earlier.clone().any(|(.., other)| source.must_precede(other));
+                source.span == reader.span || (source.may_precede(reader) && !is_replaced())
+            }) || (registers.get(key) == *value && earlier.next().is_none())
+        };
+        lookahead.iter().filter(|reader| reader.is_required).any(|reader| {
+            let mut reads = accesses(reader.answer.unwrap_or(&Value::Nil), Effect::ReadOnly);
+            reads.any(|(key, value)| !has_source(reader, key, value))
+        })
     }
 }
 

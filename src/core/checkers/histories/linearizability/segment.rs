@@ -6,6 +6,7 @@
 //! state of the object, with the pending or unknown operations that have taken effect in it.
 
 use std::cmp::Reverse;
+use std::fmt::Display;
 
 use elara_base::history::{HistoryEvent, Value};
 use elara_base::primitives::sorted::sort_by_key;
@@ -225,27 +226,14 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
         + PREFIX_STEPS_PER_OPERATION * segment.calls.len() as u64;
     let FailingPrefix { last, is_shortest } = shortest_prefix(specification, segment, steps);
     let calls = prefix(&segment.calls, last);
-    let is_long = calls.len() > EXPLAINED_WHOLE_MAX;
-    let reduced = if is_long { reduced(specification, &segment.starts, &calls) } else { None };
-    let shown = reduced.as_ref().unwrap_or(&calls);
-
-    // Choose the start that explains most of the operations.
-    let mut is_exhaustive = segment.starts.len() <= STARTS_MAX;
-    let orders = segment.starts.iter().take(STARTS_MAX).map(|start| {
-        let is_remaining = |call: &&Call| start.linearized.binary_search(&call.line).is_err();
-        let remaining: Vec<Call> = shown.iter().filter(is_remaining).cloned().collect();
-        let (order, has_tried_all) = longest_order(specification, &start.state, &remaining, steps);
-        is_exhaustive &= has_tried_all;
-        (order, remaining, &start.state)
-    });
-    let best = orders.max_by_key(|(order, remaining, _)| {
-        let answered = remaining.iter().filter(|call| call.answer.is_some()).count();
-        let placed = order.iter().filter(|&&index| remaining[index].answer.is_some()).count();
-        (Reverse(answered - placed), order.len())
-    });
-    let (order, remaining, state) = best.expect("a segment has at least one start");
-    let mut longest = LongestOrder::new(specification, &remaining, order, state);
-    longest.is_exhaustive = is_exhaustive;
+    let order_of = |calls: &[Call]| best_order(specification, &segment.starts, calls, steps);
+    let reduced = reduced(specification, &segment.starts, &calls);
+    let shows_whole = reduced.is_none() || calls.len() <= EXPLAINED_WHOLE_MAX;
+    let whole = if shows_whole { order_of(&calls) } else { None };
+    let (best, shown) = match (whole, reduced) {
+        (None, Some(reduced)) => (order_of(&reduced), reduced.len()),
+        (whole, _) => (whole, calls.len()),
+    };
 
     let last_call =
         calls.iter().find(|call| call.answer.as_ref().is_some_and(|answer| answer.line == last));
@@ -273,21 +261,20 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
         )
     };
     let mut evidence = vec![Evidence::from(until).about(last_call.request)];
-    if segment.settled > 0 {
-        evidence.extend(segment.recent.iter().rev().map(Call::evidence));
-        let settled = segment.settled;
-        evidence.push(format!("after the first {settled} operations, the state is {state}").into());
-    }
-    if shown.len() < calls.len() {
-        let note = format!(
-            "the violation shows in {} of {} operations; below, states and answers have only \
-             the elements that matter",
-            shown.len(),
-            calls.len()
+    let mut operations = vec![last_call.line];
+    let mut order = Vec::new();
+    if let Some(best) = best {
+        let mut longest = LongestOrder::new(specification, &best.calls, best.order, best.state);
+        longest.is_exhaustive = best.is_exhaustive;
+        evidence.extend(context(segment, best.state, shown, calls.len()));
+        evidence.extend(longest.evidence(|later, earlier| ends_before(earlier, later)));
+        operations = longest.unplaced().iter().map(|call| call.line).collect();
+        order = longest.order();
+    } else {
+        evidence.push(
+            "the budget is spent on the search for the longest legal order".to_owned().into(),
         );
-        evidence.push(note.into());
     }
-    evidence.extend(longest.evidence(|later, earlier| ends_before(earlier, later)));
 
     // A failed write of the value that was read is a likely cause.
     let is_read_value =
@@ -307,10 +294,66 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     let violation = violation.because_all(evidence);
     Counterexample {
         violation: violation.about(last_call.request),
-        operations: longest.unplaced().iter().map(|call| call.line).collect(),
+        operations,
         prefix: is_shortest.then_some(last),
-        order: longest.order(),
+        order,
     }
+}
+
+/// The evidence before an order that starts in `state`, and shows `shown` of `all` operations.
+fn context<T: Display>(segment: &Segment<T>, state: &T, shown: usize, all: usize) -> Vec<Evidence> {
+    let mut evidence = Vec::new();
+    if segment.settled > 0 {
+        evidence.extend(segment.recent.iter().rev().map(Call::evidence));
+        let settled = segment.settled;
+        evidence.push(format!("after the first {settled} operations, the state is {state}").into());
+    }
+    if shown < all {
+        let note = format!(
+            "the violation shows in {shown} of {all} operations; below, states and answers have \
+             only the elements that matter"
+        );
+        evidence.push(note.into());
+    }
+    evidence
+}
+
+/// A legal order of some operations of a segment.
+struct IncompleteOrder<'a, T> {
+    /// The state in which it starts.
+    state: &'a T,
+    /// The operations that had not taken effect in that state.
+    calls: Vec<Call>,
+    /// Indices into `calls`.
+    order: Vec<usize>,
+    /// Whether all orders were tried, from all starts.
+    is_exhaustive: bool,
+}
+
+/// The order that explains most of the calls, from any of the starts; `None` if the budget is spent
+/// before an order gets to the violation.
+fn best_order<'a, S: SequentialSpecification + ?Sized>(
+    specification: &S,
+    starts: &'a [Configuration<S::State>],
+    calls: &[Call],
+    steps: u64,
+) -> Option<IncompleteOrder<'a, S::State>> {
+    let mut orders = Vec::new();
+    for Configuration { state, linearized } in starts.iter().take(STARTS_MAX) {
+        let is_remaining = |call: &&Call| linearized.binary_search(&call.line).is_err();
+        let calls: Vec<Call> = calls.iter().filter(is_remaining).cloned().collect();
+        if let Some((order, is_exhaustive)) = longest_order(specification, state, &calls, steps) {
+            orders.push(IncompleteOrder { state, calls, order, is_exhaustive });
+        }
+    }
+
+    let is_exhaustive = orders.iter().filter(|order| order.is_exhaustive).count() == starts.len();
+    let best = orders.into_iter().max_by_key(|IncompleteOrder { calls, order, .. }| {
+        let answered = calls.iter().filter(|call| call.answer.is_some()).count();
+        let placed = order.iter().filter(|&&index| calls[index].answer.is_some()).count();
+        (Reverse(answered - placed), order.len())
+    })?;
+    Some(IncompleteOrder { is_exhaustive, ..best })
 }
 
 /// The longest legal order of `calls` that is found from this state, as indices, and whether all
@@ -320,11 +363,11 @@ fn longest_order<S: SequentialSpecification + ?Sized>(
     state: &S::State,
     calls: &[Call],
     steps: u64,
-) -> (Vec<usize>, bool) {
+) -> Option<(Vec<usize>, bool)> {
     let starts = [Configuration { state: state.clone(), linearized: Vec::new() }];
     let mut search = Search::starting_at(specification, &starts, calls, None);
     if search.find_longest(EXPLAIN_STEPS) {
-        return (search.longest(), true);
+        return Some((search.longest(), true));
     }
 
     // That search cannot prune, so it does not get far in a long history. But the answers before
@@ -339,14 +382,15 @@ fn longest_order<S: SequentialSpecification + ?Sized>(
     let mut others = calls.to_vec();
     let last_call = others.remove(last);
     if let Some(order) = complete_order(&others) {
-        return (order.iter().map(|&index| index + usize::from(index >= last)).collect(), false);
+        let in_calls = |index: usize| index + usize::from(index >= last);
+        return Some((order.into_iter().map(in_calls).collect(), false));
     }
 
     // The others may need the effect of the last call. Then the order is legal until that call.
     others.insert(last, Call { answer: None, ..last_call });
-    let mut order = complete_order(&others).unwrap_or_default();
+    let mut order = complete_order(&others)?;
     order.truncate(order.iter().position(|&index| index == last).unwrap_or(order.len()));
-    (std::cmp::max_by_key(search.longest(), order, Vec::len), false)
+    Some((std::cmp::max_by_key(search.longest(), order, Vec::len), false))
 }
 
 /// The evidence that an update had failed. A call from a file may have no time, so it is
@@ -466,7 +510,7 @@ mod tests {
     use elara_base::history::Operation;
 
     use super::*;
-    use crate::models::{Counter, KeyValue};
+    use crate::models::KeyValue;
     use crate::testing::{
         Script, assert_ok, assert_unknown, assert_violation, assert_violation_at, call, read, write,
     };
@@ -566,6 +610,8 @@ mod tests {
         assert_eq!(found.prefix, None);
         assert!(found.violation.message.to_string().contains("explains all answers until"));
         assert!(found.violation.facts()[0].starts_with("the budget is spent on whether"));
+        assert!(found.violation.facts()[1].starts_with("the budget is spent on the search"));
+        assert_eq!(found.operations.len(), 1);
     }
 
     #[test]
@@ -600,7 +646,7 @@ mod tests {
     /// Overlapping additions, then a wrong read: the search visits the sum of every subset.
     fn additions(script: Script, key: i64, additions: u64) -> Script {
         let add = |script: Script, process: u64| {
-            script.invoke(process, Operation::new("add", key, 1 << process))
+            script.invoke(process, Operation::new("increment", key, 1 << process))
         };
         let script = (0..additions).fold(script, add);
         let script = (0..additions).fold(script, |script, process| script.ok(process, Value::Nil));
@@ -608,21 +654,27 @@ mod tests {
     }
 
     fn verdict_within(steps: u64, script: &Script) -> crate::Verdict {
-        check(&script.recorded(), &Counter, SearchOptions { steps }).into()
+        check(&script.recorded(), &KeyValue::ALL, SearchOptions { steps }).into()
     }
 
     #[test]
     fn all_keys_and_rounds_share_the_budget() {
-        // Each of the sums is continued by each addition that is not in it: 1 + 12 * 4096 / 2
-        // steps.
         let hard = additions(Script::new(), 1, 12);
-        assert_violation(&verdict_within(24_577, &hard), "answered with -1");
-        let spent = "the budget of 24576 steps is spent, and 1 keys are not decided";
-        assert_unknown(&verdict_within(24_576, &hard), spent);
+        let calls = Recording::from_history(&hard.recorded(), &KeyValue::ALL).calls;
+        let mut search: Search<'_, _, RealTime> = Search::new(&KeyValue::ALL, &calls);
+        assert_eq!(search.run(u64::MAX), Some(false));
+        // Each of the sums is continued by each addition that is not in it: 1 + 12 * 4096 / 2
+        // steps. Repeated steps add a few.
+        let steps = search.steps;
+        assert!((24_577..27_000).contains(&steps), "{steps}");
+
+        assert_violation(&verdict_within(steps, &hard), "answered with -1");
+        let spent = format!("the budget of {} steps is spent, and 1 keys are not", steps - 10);
+        assert_unknown(&verdict_within(steps - 10, &hard), &spent);
 
         let both = additions(hard.clone(), 2, 12);
         let spent = "2 keys are not decided; the first is key 1 with 13 operations";
-        assert_unknown(&verdict_within(24_577, &both), spent);
+        assert_unknown(&verdict_within(steps, &both), spent);
         assert_unknown(&verdict_within(10, &additions(Script::new(), 1, 4)), "the budget of 10");
     }
 

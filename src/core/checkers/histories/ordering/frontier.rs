@@ -10,7 +10,7 @@ use crate::histories::ordering::recording::Call;
 use crate::models::NEVER;
 
 /// The lines of the history on which an operation is invoked and answered, in this order.
-type Span = (usize, usize);
+pub(super) type Span = (usize, usize);
 
 /// [`Frontier::lookahead`] returns at least this many required operations beyond those that may be
 /// next, if there are enough.
@@ -51,6 +51,12 @@ pub(in crate::histories) trait Frontier {
 
     /// The earliest line at which an optional operation may take effect.
     fn earliest_line(&self, call: u32) -> usize;
+
+    /// A number that is lower for a required operation that should take effect earlier.
+    fn deadline(&self, call: u32) -> usize;
+
+    /// The span of each required operation; `None` if lines do not determine the order.
+    fn spans(&self) -> Option<&[Span]>;
 
     /// Appends words that identify the set of operations in effect. Requires an earlier call of
     /// [`Self::next`].
@@ -165,6 +171,15 @@ impl Frontier for RealTime {
         self.earliest_line[call as usize]
     }
 
+    fn deadline(&self, call: u32) -> usize {
+        let (_, answered) = self.spans[call as usize];
+        answered
+    }
+
+    fn spans(&self) -> Option<&[Span]> {
+        Some(&self.spans)
+    }
+
     fn key(&self, key: &mut Vec<u64>) {
         // All bits before `base` are set, and none from `limit` on, so the words between suffice.
         key.push(self.base as u64);
@@ -267,6 +282,14 @@ impl Frontier for ProgramOrder {
 
     fn earliest_line(&self, _: u32) -> usize {
         0
+    }
+
+    fn deadline(&self, call: u32) -> usize {
+        call as usize
+    }
+
+    fn spans(&self) -> Option<&[Span]> {
+        None
     }
 
     fn key(&self, key: &mut Vec<u64>) {

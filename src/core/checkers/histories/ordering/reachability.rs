@@ -149,7 +149,7 @@ fn add(count: &mut u32, delta: i32) {
 }
 
 /// The state that an operation always produces, unless it leaves the state as it was.
-fn produced_by(class: &Class) -> Option<StateId> {
+pub(super) fn produced_by(class: &Class) -> Option<StateId> {
     match class.precondition {
         Precondition::Any { after } => Some(after),
         Precondition::Exactly { before, after } => after.filter(|after| *after != before),

@@ -5,6 +5,7 @@
 //! operations with the same object, input and answer, and a *pool* is the optional ones of a
 //! class. A *configuration* is the operations that have taken effect, and the resulting states.
 
+mod best_first;
 mod ends;
 
 pub(in crate::histories) use ends::Configuration;
@@ -13,12 +14,20 @@ use crate::histories::ordering::classes::{Class, ClassId, Classes, Precondition,
 use crate::histories::ordering::frontier::Frontier;
 use crate::histories::ordering::memo::{Memo, UseCounts, count, decrement, increment};
 use crate::histories::ordering::optional::Optional;
-use crate::histories::ordering::reachability::Reachability;
+use crate::histories::ordering::reachability::{Reachability, produced_by};
+use crate::histories::ordering::refutation::{TimedOperation, is_refuted};
+use crate::histories::ordering::search::best_first::BestFirst;
 use crate::histories::ordering::search::ends::Start;
-use crate::models::{RemainingOperation, SequentialSpecification};
+use crate::models::{NEVER, RemainingOperation, SequentialSpecification};
 
 /// How many of the next operations that need one exact state are checked for unreachable states.
 const LOOKAHEAD: usize = 16;
+
+/// The search has stalled after this many steps without an order longer than all before.
+const STALL_STEPS: u64 = 512;
+/// After a stall, a look at this many next operations counts as a step, so that the budget bounds
+/// the time even if many operations overlap.
+const EXAMINED_PER_STEP: u64 = 64;
 
 /// The states of a search may take this much memory for free. Beyond that, each
 /// [`STATE_BYTES_PER_STEP`] count as a step, so that the budget bounds the memory even if each
@@ -108,6 +117,18 @@ pub(in crate::histories) struct Search<'a, S: SequentialSpecification + ?Sized, 
     stack: Vec<Frame>,
     /// The candidate steps of all frames on the stack, one frame after the other.
     moves: Vec<Move>,
+    /// The fewest remaining operations so far.
+    fewest_remaining: usize,
+    /// The number of steps at which the search last got further than before.
+    progress_steps: u64,
+    /// [`STALL_STEPS`], unless a test sets it.
+    stall_steps: u64,
+    /// `Some` once the search from the current start has stalled. The stack then has only the
+    /// configuration whose steps are being tried.
+    best_first: Option<BestFirst>,
+    /// Whether the operations are the whole history of an object since a start, and have not been
+    /// examined for a refutation yet.
+    may_refute: bool,
     /// The configurations from which the search has not started yet.
     starts: Vec<Start>,
     /// The trail of the longest legal order so far.
@@ -145,6 +166,11 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         let end = self.steps.saturating_add(steps);
         while self.verdict.is_none() {
             let Some(&Frame { trail, moves, next }) = self.stack.last() else {
+                if self.best_first.is_some() {
+                    self.expand_next();
+                    continue;
+                }
+
                 // No step is left to try. Go on with the next start, if there is one.
                 self.verdict = match self.starts.pop() {
                     Some(start) => self.start(start).then_some(true),
@@ -165,6 +191,15 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             if self.steps >= end {
                 return None;
             }
+            if self.has_stalled() {
+                if std::mem::take(&mut self.may_refute) && self.is_refuted() {
+                    self.verdict = Some(false);
+                } else {
+                    self.switch_to_best_first();
+                }
+                continue;
+            }
+
             let charged_bytes = self.classes.state_bytes.saturating_sub(FREE_STATE_BYTES);
             self.steps = (self.steps + 1).max(charged_bytes / STATE_BYTES_PER_STEP);
             self.stack.last_mut().expect("the top frame was read above").next += 1;
@@ -178,6 +213,34 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             }
         }
         self.verdict
+    }
+
+    /// Whether a depth-first search for one legal order has stopped making progress.
+    fn has_stalled(&mut self) -> bool {
+        if self.remaining < self.fewest_remaining {
+            self.fewest_remaining = self.remaining;
+            self.progress_steps = self.steps;
+        }
+        let must_try_all = self.finds_all_ends || self.finds_longest;
+        self.steps - self.progress_steps >= self.stall_steps
+            && !must_try_all
+            && self.best_first.is_none()
+    }
+
+    /// Whether some answer is impossible in any order.
+    fn is_refuted(&self) -> bool {
+        let Some(spans) = self.frontier.spans() else { return false };
+        let required = self.required.iter().zip(spans);
+        let required: Vec<_> =
+            required.map(|(&class, &span)| TimedOperation { class, span }).collect();
+
+        let mut optional = Vec::new();
+        for pool in &self.optional.pools {
+            let spans = pool.calls.iter().map(|&call| (self.frontier.earliest_line(call), NEVER));
+            optional.extend(spans.map(|span| TimedOperation { class: pool.class, span }));
+        }
+        optional.sort_unstable_by_key(|operation| operation.span);
+        is_refuted(&self.classes, &required, &optional)
     }
 
     /// Applies a step. Returns false if a remaining answer needs a state that the step has left,
@@ -214,16 +277,26 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
     /// Whether one of the next operations needs an unreachable state, or the specification detects
     /// a dead end. This runs for every configuration, so it checks only a few operations; later
     /// ones are checked when the search gets near them.
-    fn needs_unreachable_state(&self) -> bool {
+    fn needs_unreachable_state(&mut self) -> bool {
         if self.finds_longest {
             return false;
         }
 
-        let is_dead_end = |current: &ObjectState| {
-            self.classes.is_dead_end(current.state, &mut || self.lookahead())
-        };
-        if self.states.len() == 1 && is_dead_end(&self.states[0]) {
-            return true;
+        if let [ObjectState { state, .. }] = self.states[..] {
+            let mut examined = 0;
+            let is_dead_end = self.classes.is_dead_end(state, &mut || {
+                let lookahead = self.lookahead();
+                examined = lookahead.len() as u64;
+                lookahead
+            });
+            let has_stalled = self.best_first.is_some();
+            if has_stalled {
+                self.steps += examined / EXAMINED_PER_STEP;
+            }
+            // A specification that has examined no operation has no lookahead of its own.
+            if is_dead_end || (has_stalled && examined == 0 && self.lacks_timely_producer(state)) {
+                return true;
+            }
         }
 
         if !self.reachability.needs_lookahead() {
@@ -240,6 +313,36 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             };
             let current = self.states[class.object].state;
             self.reachability.is_unreachable(&self.classes, before, current)
+        })
+    }
+
+    /// Whether one of the next operations needs a state that no operation can produce before its
+    /// answer. The counts of [`Reachability`] are cheaper, but miss this if values repeat.
+    fn lacks_timely_producer(&self, current: StateId) -> bool {
+        let (next, complete_until) = self.frontier.lookahead();
+        let required =
+            next.iter().map(|&(call, (invoked, _))| (self.required[call as usize], invoked));
+        let optional = (0..).zip(&self.optional.pools).filter_map(|(index, pool)| {
+            let call = pool.calls.get(count(&self.used, index))?;
+            Some((pool.class, self.frontier.earliest_line(*call)))
+        });
+
+        // The line from which each state, or any state, can be produced.
+        let mut producers = Vec::new();
+        let mut any_from = complete_until;
+        for (class, invoked) in required.chain(optional) {
+            let class = self.classes.class(class);
+            if class.precondition == Precondition::Depends && !class.is_read_only {
+                any_from = any_from.min(invoked);
+            }
+            producers.extend(produced_by(class).map(|state| (state, invoked)));
+        }
+
+        next.iter().any(|&(call, (_, answered))| {
+            let class = self.classes.class(self.required[call as usize]);
+            let Precondition::Exactly { before, .. } = class.precondition else { return false };
+            let is_timely = |&(state, invoked): &(_, usize)| state == before && invoked < answered;
+            answered <= any_from && before != current && !producers.iter().any(is_timely)
         })
     }
 
@@ -349,6 +452,12 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             return false;
         }
 
+        if self.best_first.is_some() {
+            self.postpone();
+            self.undo(trail);
+            return false;
+        }
+
         let moves = self.moves.len();
         self.collect_moves();
         if self.moves.len() == moves {
@@ -389,11 +498,12 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
     fn object_if_readable(&mut self, class: ClassId) -> Option<usize> {
         let &Class { is_read_only, object, .. } = self.classes.class(class);
         let state = self.states[object].state;
-        (is_read_only && self.classes.step(state, class).is_some()).then_some(object)
+        (is_read_only && self.classes.step(state, class) == Some(state)).then_some(object)
     }
 
     /// Collects all candidates for the next step.
     fn collect_moves(&mut self) {
+        let first = self.moves.len();
         for index in 0..self.next.len() {
             let call = self.next[index];
             let class = self.required[call as usize];
@@ -406,17 +516,39 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             self.collect_moves_of(Choice::Required(call), class);
         }
 
+        let required_moves = first..self.moves.len();
+
         // Optional operations that depend on the state are steps of their own. Those that overwrite
         // it are tried only right before an operation that needs them, in `collect_moves_of`.
         for object in 0..self.classes.object_count() {
             for index in 0..self.optional.by_object[object].modifiers.len() {
                 let pool = self.optional.by_object[object].modifiers[index];
-                if self.is_available(pool) {
-                    let class = self.optional.pools[pool as usize].class;
-                    self.collect_moves_of(Choice::Optional(pool), class);
+                if !self.is_available(pool) {
+                    continue;
+                }
+
+                let class = self.optional.pools[pool as usize].class;
+                let position = self.moves.len();
+                self.collect_moves_of(Choice::Optional(pool), class);
+                if F::CLASSES_ARE_INTERCHANGEABLE
+                    && let Some(optional) = self.moves.get(position)
+                    && self.moves[required_moves.clone()]
+                        .iter()
+                        .any(|required| self.are_alike(required, optional))
+                {
+                    self.moves.remove(position);
                 }
             }
         }
+    }
+
+    /// Whether two steps apply the same input to the current state, with the same effect (rule 7).
+    fn are_alike(&self, one: &Move, other: &Move) -> bool {
+        let operation = |step: &Move| &self.classes.class(step.class).operation;
+        one.after == other.after
+            && one.setter.is_none()
+            && other.setter.is_none()
+            && operation(one) == operation(other)
     }
 
     /// Whether the pool has an unused operation that may take effect next.

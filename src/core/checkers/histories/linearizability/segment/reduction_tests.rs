@@ -2,62 +2,11 @@
 //! small as it grows.
 
 use elara_base::history::Operation;
-use proptest::prelude::Rng;
-use proptest::test_runner::{RngAlgorithm, TestRng};
 
 use super::*;
 use crate::models::{Queue, Set, WithInitialState};
 use crate::testing::Script;
-
-type Model<'a> = &'a dyn SequentialSpecification<State = Value>;
-
-/// Clients that call a correct object at random moments. One call in `crash_odds` has an unknown
-/// outcome, and the history ends when all have ended.
-struct Clients<'a> {
-    model: Model<'a>,
-    count: u64,
-    crash_odds: u64,
-    /// A read takes this many times as long as an update.
-    read_time: u64,
-}
-
-fn random(seed: u64) -> impl FnMut(u64) -> u64 {
-    let bytes = [seed.to_le_bytes(), [1; 8]].concat();
-    let mut random = TestRng::from_seed(RngAlgorithm::XorShift, &bytes);
-    move |bound| (random.next_u64() >> 16) % bound
-}
-
-impl Clients<'_> {
-    fn play(&self, operations: Vec<Operation>, below: &mut impl FnMut(u64) -> u64) -> Vec<Call> {
-        let mut script = Script::new();
-        let mut state = self.model.initial();
-        let mut waiting = operations.into_iter();
-        let mut running: Vec<Option<(Operation, Option<Value>)>> = vec![None; self.count as usize];
-
-        while waiting.len() > 0 || running.iter().any(Option::is_some) {
-            let client = below(self.count);
-            let slot = &mut running[client as usize];
-            match slot.take() {
-                None => {
-                    let Some(operation) = waiting.next() else { continue };
-                    script = script.invoke(client, operation.clone());
-                    *slot = Some((operation, None));
-                }
-                Some(call) if call.0.function == "read" && below(self.read_time) > 0 => {
-                    *slot = Some(call);
-                }
-                Some(_) if below(2 * self.crash_odds) == 0 => script = script.info(client),
-                Some((_, Some(answer))) => script = script.ok(client, answer),
-                Some((operation, None)) => {
-                    let (after, answer) = self.model.step(&state, &operation).unwrap();
-                    state = after;
-                    *slot = Some((operation, Some(answer)));
-                }
-            }
-        }
-        Recording::from_history(&script.recorded(), self.model).calls
-    }
-}
+use crate::testing::clients::{Clients, Model, random};
 
 fn operation(function: &'static str, value: impl Into<Value>) -> Operation {
     Operation::new(function, Value::Nil, value)
@@ -96,7 +45,8 @@ fn compare_on_samples(
         let clients =
             Clients { model, count: 1 + below(5), crash_odds: 5, read_time: 1 + below(3) };
         let operations = (0..4 + below(8) as i64).map(|index| draw(index, &mut below)).collect();
-        let mut calls = clients.play(operations, &mut below);
+        let history = clients.play(operations, &mut below);
+        let mut calls = Recording::from_history(&history, model).calls;
 
         for call in calls.iter_mut().filter(|call| call.operation.function == query) {
             if let Some(answer) = &mut call.answer
@@ -156,7 +106,7 @@ fn elements_may_together_contradict_an_empty_dequeue() {
 fn assert_cheap(clients: &Clients<'_>, operations: Vec<Operation>, wrong: Value) {
     const STEPS: u64 = 200;
     let model = clients.model;
-    let mut calls = clients.play(operations, &mut random(2));
+    let mut calls = Recording::from_history(&clients.play(operations, &mut random(2)), model).calls;
     let starts = vec![initial_configuration(model)];
     assert_eq!(search_for_verdict(model, &starts, &calls).run(STEPS), Some(true));
 

@@ -13,7 +13,7 @@ use crate::histories::ordering::memo::{Memo, UseCounts};
 use crate::histories::ordering::optional::{Optional, Pool};
 use crate::histories::ordering::reachability::Reachability;
 use crate::histories::ordering::recording::Call;
-use crate::histories::ordering::search::{Choice, ObjectState, Search};
+use crate::histories::ordering::search::{Choice, ObjectState, STALL_STEPS, Search};
 use crate::models::SequentialSpecification;
 
 /// A configuration of an object between two segments of its history.
@@ -92,6 +92,11 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
             trail: Vec::new(),
             stack: Vec::new(),
             moves: Vec::new(),
+            fewest_remaining: usize::MAX,
+            progress_steps: 0,
+            stall_steps: STALL_STEPS,
+            best_first: None,
+            may_refute: matches!(starts, Some([start]) if start.linearized.is_empty()),
             starts: Vec::new(),
             longest: Vec::new(),
             longest_required: 0,

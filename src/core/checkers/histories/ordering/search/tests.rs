@@ -6,7 +6,8 @@ use elara_base::history::{Operation, Value};
 
 use super::*;
 use crate::histories::ordering::{ProgramOrder, RealTime, Recording};
-use crate::models::{Counter, KeyValue, Kv, Set};
+use crate::models::{Bank, Counter, KeyValue, Kv, MultiRegister, Queue, Set, WithInitialState};
+use crate::testing::clients::{Clients, Model, random};
 use crate::testing::{Script, call, read, write};
 
 /// Overlapping operations of the processes from 10 on, which end in this order.
@@ -130,10 +131,113 @@ fn a_text_with_a_wrong_beginning_is_not_continued() {
 
 #[test]
 fn no_configuration_is_entered_twice() {
-    let add = |by: i64| (Operation::new("add", 1, by), Value::Nil);
+    let add = |by: i64| (Operation::new("increment", 1, by), Value::Nil);
     let script = overlapping(Script::new(), &[1, 2, 4, 8].map(add));
     // Each of the 16 sums is visited once, and continued by each addition that is not in it.
-    assert_eq!(verdict_and_steps(&Counter, &call(script, read(), 99)), (false, 1 + 4 * 16 / 2));
+    assert_eq!(
+        verdict_and_steps(&KeyValue::ALL, &call(script, read(), 99)),
+        (false, 1 + 4 * 16 / 2)
+    );
+}
+
+#[test]
+fn a_lost_addition_waits_for_an_equal_one_that_was_answered() {
+    let add = || Operation::new("add", 1, 2);
+    let script = Script::new().invoke(2, add()).invoke(3, add());
+    // The start, the answered addition, and the lost one after it.
+    let script = call(script, read(), 3).ok(3, Value::Nil);
+    assert_eq!(verdict_and_steps(&Counter, &script), (false, 3));
+}
+
+#[test]
+fn a_stale_read_is_refuted_without_trying_the_orders_before_it() {
+    let script = overlapping(overlapping(Script::new(), &writes(0..30)), &writes(0..30));
+    let script = call(call(script, write(99), Value::Nil), read(), 7);
+    let calls = Recording::from_history(&script.recorded(), &KeyValue::REGISTER).calls;
+    let starts = [Configuration { state: Value::Nil, linearized: Vec::new() }];
+    let mut search = Search::starting_at(&KeyValue::REGISTER, &starts, &calls, None);
+    assert_eq!(search.run(10_000), Some(false), "2^30 sets of writes may come first");
+}
+
+/// A random operation of the model with this index in [`MODELS`]. Few values exist.
+fn draw(model: usize, below: &mut impl FnMut(u64) -> u64) -> Operation {
+    let [one, other, third] = [(); 3].map(|()| Value::Int(below(3) as i64));
+    let mut step = || {
+        let key = Value::Int(below(2) as i64);
+        match below(4) {
+            0 | 1 => Value::list(["r".into(), key, Value::Nil]),
+            value => Value::list(["w".into(), key, Value::Int(value as i64)]),
+        }
+    };
+    let steps = Value::list([step(), step()]);
+
+    let (function, value) = match (model, below(5)) {
+        (0, 0) => ("write", one),
+        (0, 1) => ("cas", Value::list([one, other])),
+        (0 | 1, 2) => ("increment", one),
+        (1, 0 | 1) => ("add", Value::Int(below(5) as i64 - 2)),
+        (2, 0) => ("put", one),
+        (2, 1 | 2) => ("append", one),
+        (2, _) => ("get", Value::Nil),
+        (3, 0 | 1) => ("add", one),
+        (3, 2) => ("remove", one),
+        (4, 0..3) => ("enqueue", one),
+        (4, _) => ("dequeue", Value::Nil),
+        (5, 0..3) => ("transfer", Value::list([one, other, third])),
+        (6, _) => ("txn", steps),
+        _ => ("read", Value::Nil),
+    };
+    Operation::new(function, 1, value)
+}
+
+const MODELS: [Model<'_>; 7] = [&KeyValue::ALL, &Counter, &Kv, &Set, &Queue, &Bank, &MultiRegister];
+
+/// The tests against brute force have short histories, on which no search stalls by itself.
+#[test]
+fn a_stall_at_any_step_leaves_the_verdict_as_it_is() {
+    let mut below = random(3);
+    for (index, model) in MODELS.into_iter().enumerate() {
+        let initial = model.initial_from(&Value::list([])).filter(|_| index == 5);
+        let starts = [Configuration {
+            state: initial.unwrap_or_else(|| model.initial()),
+            linearized: Vec::new(),
+        }];
+        let started = WithInitialState { specification: model, initial: starts[0].state.clone() };
+
+        let mut verdicts = [0, 0];
+        for _ in 0..effort::sample_size(400, 10_000) {
+            let clients =
+                Clients { model: &started, count: 2 + below(4), crash_odds: 6, read_time: 1 };
+            let operations = (0..14).map(|_| draw(index, &mut below)).collect();
+            let history = clients.play(operations, &mut below);
+            let mut calls = Recording::from_history(&history, model).calls;
+
+            // In two of three histories, swap two answers of the same function.
+            let is_correct = below(3) == 0;
+            let answered = calls.iter_mut().filter_map(|call| {
+                let answer = call.answer.as_mut().filter(|answer| answer.value != Value::Nil)?;
+                Some((call.operation.function, &mut answer.value))
+            });
+            let mut answered: Vec<_> = answered.filter(|_| below(2) == 0).collect();
+            if let [(one, first), .., (other, last)] = &mut answered[..]
+                && one == other
+                && !is_correct
+            {
+                std::mem::swap(*first, *last);
+            }
+
+            let verdict = |stall_steps| {
+                let mut search = Search::starting_at(model, &starts, &calls, None);
+                search.stall_steps = stall_steps;
+                search.run(u64::MAX).expect("the budget is unlimited")
+            };
+            let depth_first = verdict(u64::MAX);
+            assert!(depth_first || !is_correct, "{calls:#?}");
+            assert!((0..4).all(|steps| verdict(steps) == depth_first), "{calls:#?}");
+            verdicts[usize::from(depth_first)] += 1;
+        }
+        assert!(verdicts.iter().all(|count| *count > 20), "{model:?}: {verdicts:?}");
+    }
 }
 
 #[test]
