@@ -8,6 +8,7 @@ pub(crate) mod numbers;
 mod page;
 mod programs;
 mod steps;
+mod wrapping;
 
 use elara_base::primitives::time::Instant;
 pub(super) use elara_base::words::{count_of, with_thousands_separators};
@@ -17,6 +18,8 @@ use elara_run::report::{Exposure, RunReport, RunVerdict, ViolationReport, Violat
 use elara_scenario::expectations::Expectation;
 
 pub(super) use self::page::Page;
+pub use self::wrapping::wrapped;
+pub(crate) use self::wrapping::{hanging, one_line, words};
 use crate::shrink::explanation_text;
 use crate::{chaos, metrics, timeline};
 
@@ -415,11 +418,6 @@ const fn color(run: &RunReport) -> TextColor {
     }
 }
 
-/// A text in one line. The message of a panic may have several.
-pub(super) fn one_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
 /// Compares the verdict with the one that the scenario expects, and names the patterns that were
 /// off where that matters.
 pub(super) fn expectation(run: &RunReport) -> String {
@@ -470,32 +468,6 @@ pub fn span(nanos: u64) -> String {
 pub(super) fn precise(at: Instant) -> String {
     let millis = at.as_nanos() / 1_000_000;
     format!("{}.{:03}s", millis / 1_000, millis % 1_000)
-}
-
-/// Wraps a text into lines of at most `width` columns, unless a word is longer.
-#[must_use]
-pub fn wrapped(text: &str, width: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + 1 + word.chars().count() <= width => {
-                *line += &format!(" {word}");
-            }
-            _ => lines.push(word.to_owned()),
-        }
-    }
-    lines
-}
-
-/// Wraps a text to `width` columns with a hanging indent: each line begins with `indent`, and all
-/// but the first with two more spaces. Each line ends with a newline.
-pub(crate) fn hanging(text: &str, indent: &str, width: usize) -> String {
-    let mut paragraph = String::new();
-    for line in wrapped(text, width.saturating_sub(indent.len() + 2)) {
-        let extra = if paragraph.is_empty() { "" } else { "  " };
-        paragraph += &format!("{indent}{extra}{line}\n");
-    }
-    paragraph
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 
 use std::fmt::{Arguments, Write};
 
+use crate::text::words;
 use crate::xml::escaped;
 
 /// The size of small texts, in pixels.
@@ -58,7 +59,8 @@ impl Canvas {
             Anchor::End => " text-anchor=\"end\"",
         };
         let class = self.class(class);
-        let text = escaped(text);
+        // SVG shows several spaces as one.
+        let text = escaped(text).replace("  ", "\u{a0} ");
         self.push(format_args!(
             "<text x=\"{x}\" y=\"{y}\" class=\"{class}\"{anchor}>{text}</text>"
         ));
@@ -189,7 +191,7 @@ pub(crate) fn width(text: &str, size: i32) -> i32 {
 /// Wraps a text into at most `lines_max` lines of at most this width, and cuts off the rest.
 pub(crate) fn wrapped(text: &str, size: i32, width_max: i32, lines_max: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    for word in text.split(' ').filter(|word| !word.is_empty()) {
+    for word in words(text) {
         let word = truncate_to(word, size, width_max);
         match lines.last_mut() {
             Some(line) if width(&format!("{line} {word}"), size) <= width_max => {
