@@ -18,6 +18,18 @@ before(() => {
   ].map(([type, f, value]) => JSON.stringify({ process: 0, type, f, value }));
   writeFileSync(join(folder, "quoted.jsonl"), entries.join("\n"));
 
+  const operation = (f, asked, answered) => [
+    JSON.stringify({ process: 0, type: "invoke", f, value: asked }),
+    JSON.stringify({ process: 0, type: "ok", f, value: answered }),
+  ];
+  const pairs = Array.from({ length: 5000 }, (_, value) => [
+    ...operation("write", value, value),
+    ...operation("read", null, value),
+  ]);
+  const stale = [...pairs.flat(), ...operation("read", null, 4998)];
+  writeFileSync(join(folder, "stale.jsonl"), stale.join("\n"));
+  writePage("stale", ["check", join(folder, "stale.jsonl"), "--model", "register"]);
+
   const commands = {
     register: `check ${HISTORIES}/register.edn --model register`,
     keys: `check ${HISTORIES}/lin-kv.jsonl --model cas-register`,
@@ -65,6 +77,13 @@ testInBoth("a history opens at the operation that has no place", async (open) =>
   );
   await page.getByRole("searchbox").fill("p1");
   assert.equal(await page.locator(".bars .bar").count(), 1);
+});
+
+testInBoth("a long history with one stale read opens at its only red bar", async (open) => {
+  const page = await open("stale", 390);
+  await page.waitForSelector(".bars .bar");
+  assert.deepEqual(await page.locator(".bars .bad").allInnerTexts(), ["read: 4998"]);
+  assert.ok((await page.locator(".bars .bar").count()) > 1);
 });
 
 testInBoth("two bars overlap only if their operations were concurrent", async (open) => {

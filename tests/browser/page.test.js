@@ -185,12 +185,12 @@ test("each step of the zoom can be seen, and at its ends the buttons are off", a
       );
     }
   }
-  assert.match(await page.locator(".gist").first().innerText(), /^[\d,]+ events: /);
+  assert.match(await page.locator(".gist").first().innerText(), /^[\d,]+ lines: /);
 });
 
 test("a click on a stretch of routine shows its events one by one", async (context) => {
   const page = await open(context, "calm");
-  const stretch = page.locator(".gist", { hasText: /^\d+ events/ }).first();
+  const stretch = page.locator(".gist", { hasText: /^\d+ lines/ }).first();
   const many = Number.parseInt(await stretch.innerText());
   const height = () => page.locator(".picture .space").evaluate((space) => space.clientHeight);
   const before = await height();
@@ -480,6 +480,46 @@ test("each step of a long run shows a state, and no label covers another", async
     boxes.sort((one, other) => one.top - other.top);
     for (let index = 1; index < boxes.length; index++)
       assert.ok(boxes[index - 1].bottom <= boxes[index].top + 1, `labels overlap at ${name}`);
+  }
+});
+
+test("a click on the arrow of a message shows the message", async (context) => {
+  const page = await open(context, "coasts");
+  await page.waitForSelector(".row.current");
+  await page.keyboard.press("+");
+  // Scrolling draws the arrows anew, so one is found and measured in a single call.
+  const { x, y, width, height } = await page.locator(".picture .scroller").evaluate((scroller) => {
+    scroller.scrollIntoView();
+    scroller.dispatchEvent(new globalThis.Event("scroll"));
+    const { bottom } = scroller.querySelector(".row.current").getBoundingClientRect();
+    const arrows = [...scroller.querySelectorAll(".message.past:not(.end)")];
+    const boxes = arrows.map((arrow) => arrow.getBoundingClientRect().toJSON());
+    return boxes.findLast((box) => box.top < bottom);
+  });
+  await page.mouse.click(x + width / 2, y + height / 2);
+  assert.equal(await page.locator(".details h3").innerText(), "w1 sends RequestVoteReply to w2");
+});
+
+test("the words of the headline find their events and operations", async (context) => {
+  const page = await open(context, "coasts");
+  const search = page.getByRole("searchbox", { name: "Search events" });
+  for (const text of ["lost write", "acknowledged writes lost"]) {
+    await page.locator("main").press("Home");
+    await search.fill(text);
+    await search.press("Enter");
+    assert.match(await page.locator(".details h3").innerText(), /acknowledgement of its write/);
+  }
+
+  const { operations } = dataOf("coasts").scene;
+  const filters = {
+    "key 6": ({ key }) => key === 6,
+    "lost writes": ({ asked, harm }) => harm === "lost" && asked.startsWith("write "),
+  };
+  for (const [text, isWanted] of Object.entries(filters)) {
+    await page.locator(".history input").fill(text);
+    const count = operations.filter(isWanted).length.toLocaleString("en");
+    const status = await page.locator(".history [role=status]").innerText();
+    assert.ok(count !== "0" && status.startsWith(`${count} of `), `${text}: ${status}`);
   }
 });
 

@@ -71,5 +71,5 @@ testInBoth("a run that does not repeat has not passed", async (open) => {
   const shown = await headingOf(page);
   assert.deepEqual([status, shown.verdict, shown.line], [4, "not deterministic", line]);
   assert.match(shown.warnings[0], /the first event that differs is/);
-  assert.doesNotMatch(await page.locator("body").innerText(), /All checks passed|, as expected/);
+  assert.doesNotMatch(await page.locator("body").innerText(), /All checks passed|· as expected/);
 });

@@ -178,7 +178,7 @@ impl RunPair {
         let texts = self.runs.each_ref().map(|run| run.file.to_json());
         let page =
             |side: usize| RunPage { run: runs[side], scene: &scenes[side], scenario: &texts[side] };
-        use_page(&ComparePage { compare, runs: [page(0), page(1)] })
+        use_page(&ComparePage::of(compare, [page(0), page(1)]))
     }
 }
 

@@ -1,6 +1,6 @@
 //! The operations of a history, for reports that draw them.
 
-use elara_base::history::Phase;
+use elara_base::history::{Phase, Value};
 use elara_base::primitives::sorted::SortedMap;
 use serde::Serialize;
 
@@ -21,6 +21,9 @@ pub struct OperationReport {
     pub from: usize,
     /// The position of its completion; `None` if it may still take effect.
     pub to: Option<usize>,
+    /// Its key, if it is an operation on one of several objects.
+    #[serde(skip)]
+    pub key: Option<String>,
     /// The operation and its result.
     pub label: String,
     /// How it completed; `Invoke` if it never did.
@@ -31,6 +34,7 @@ pub struct OperationReport {
 struct LabeledEvent {
     process: u64,
     phase: Phase,
+    key: Option<String>,
     label: String,
     /// `None` if the operation has no result to show.
     result: Option<String>,
@@ -46,6 +50,7 @@ impl Recording {
                 LabeledEvent {
                     process: event.process,
                     phase: event.phase,
+                    key: (operation.key != Value::Nil).then(|| operation.key.to_string()),
                     label: operation.to_string(),
                     result: operation.shows_result().then(|| operation.value.to_string()),
                 }
@@ -55,6 +60,7 @@ impl Recording {
                 LabeledEvent {
                     process: event.process,
                     phase: event.phase,
+                    key: None,
                     label: label.clone(),
                     result: Some(label),
                 }
@@ -67,7 +73,7 @@ impl Recording {
         let mut operations: Vec<OperationReport> = Vec::new();
         let mut in_flight = SortedMap::new();
 
-        for (position, LabeledEvent { process, phase, label, result }) in events.enumerate() {
+        for (position, LabeledEvent { process, phase, key, label, result }) in events.enumerate() {
             let index = self.origins[position].index;
             if phase == Phase::Invoke {
                 in_flight.insert(process, operations.len());
@@ -79,6 +85,7 @@ impl Recording {
                     who: name.map_or_else(|| format!("p{process}"), str::to_owned),
                     from: position,
                     to: None,
+                    key,
                     label,
                     outcome: phase,
                 });

@@ -35,7 +35,7 @@ mod records;
 
 use elara_base::book::StateView;
 use elara_base::book::lesson::{Lesson, LessonStep};
-use elara_base::primitives::ids::{GroupId, RequestId};
+use elara_base::primitives::ids::{GroupId, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Event;
@@ -53,6 +53,8 @@ use crate::scene::{Harm, Scene, SceneAbsence, SceneRole, StateChange, states};
 /// The width of each panel, and the height of its title, in pixels.
 const WIDTH: i32 = 400;
 const TITLE_HEIGHT: i32 = 24;
+/// The room for the name of a node, in pixels.
+const NAME_WIDTH: i32 = 54;
 /// The maximal number of views. More do not fit on a screen.
 const VIEWS_MAX: usize = 2;
 
@@ -186,6 +188,17 @@ impl Script<'_> {
     /// failure detection has not introduced that leader, so only one that checks it shows it.
     fn shows_named_leaders(&self) -> bool {
         self.lesson().is_none() || self.run.overview.listed.contains(&"leader-agreement")
+    }
+
+    /// The name of a node for a text that may be cut.
+    fn label(&self, node: NodeId) -> String {
+        self.name_within(node, NAME_WIDTH)
+    }
+
+    /// The name of a node for a place of this width.
+    fn name_within(&self, node: NodeId, width: i32) -> String {
+        let lane = self.scene.lanes.get(node.index());
+        lane.map_or_else(|| self.words.node(node), |lane| lane.name_within(width).to_owned())
     }
 
     /// The time of the first action in the playground. A lesson says nothing about later events.

@@ -82,7 +82,7 @@ pub fn render_operations(operations: &[String]) -> String {
 }
 
 /// The verdict and the coverage, in one line.
-fn verdict_line(report: &CrashReport) -> String {
+pub(crate) fn verdict_line(report: &CrashReport) -> String {
     let finding = finding(report);
     let coverage = report.coverage();
     match report.verdict() {

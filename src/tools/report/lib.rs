@@ -20,6 +20,7 @@ pub mod junit;
 pub mod logs;
 pub mod markdown;
 mod metrics;
+mod names;
 mod narrative;
 mod operations;
 pub mod page;

@@ -4,6 +4,7 @@
 //! data is compressed JSON: events repeat the same fields and texts, so compression makes it about
 //! ten times smaller.
 
+mod figures;
 mod heading;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -17,8 +18,9 @@ use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
 use crate::animation::Animation;
-use crate::compare::Comparison;
-use crate::page::heading::Heading;
+use crate::compare::{self, Comparison, Divergence};
+use crate::page::figures::Figure;
+pub use crate::page::heading::Heading;
 use crate::scene::{Rank, Scene, SceneEvent};
 use crate::sweep::distributions::{all_metrics, cells, settings_table};
 use crate::text::WIDTH;
@@ -65,6 +67,12 @@ const OPERATIONS_MAX: usize = 20_000;
 /// Higher levels take longer, and save little.
 const COMPRESSION_LEVEL: u8 = 6;
 
+/// The data of a page.
+pub trait PageData: Serialize {
+    /// Its verdicts, which the page shows even without its script.
+    fn headings(&self) -> Vec<Heading>;
+}
+
 /// The data of the page of a run.
 pub struct RunPage<'a> {
     /// The report, as `--format json` prints it.
@@ -73,6 +81,12 @@ pub struct RunPage<'a> {
     pub scene: &'a Scene,
     /// The scenario, as a file.
     pub scenario: &'a str,
+}
+
+impl PageData for RunPage<'_> {
+    fn headings(&self) -> Vec<Heading> {
+        vec![Heading::of_run(self.run, self.scene)]
+    }
 }
 
 impl Serialize for RunPage<'_> {
@@ -89,6 +103,7 @@ impl Serialize for RunPage<'_> {
             heading: Heading,
             scene: SceneData<'a>,
             animation: Animation,
+            figures: Vec<Figure>,
             metrics: Vec<Vec<String>>,
             scenario: &'a str,
         }
@@ -103,8 +118,9 @@ impl Serialize for RunPage<'_> {
         let animation = Animation::of(run, scene);
         let heading = Heading::of_run(run, scene);
         let scene = SceneData { scene, events };
-        Data { heading, run, scene, animation, metrics: metrics::cells(&run.metrics), scenario }
-            .serialize(serializer)
+        let figures = figures::of_run(run);
+        let metrics = metrics::cells(&run.metrics);
+        Data { run, heading, scene, animation, figures, metrics, scenario }.serialize(serializer)
     }
 }
 
@@ -158,9 +174,29 @@ fn violation_position(scene: &Scene) -> usize {
 #[derive(Serialize)]
 pub struct ComparePage<'a> {
     /// The comparison.
-    pub compare: &'a Comparison<'a>,
+    compare: &'a Comparison<'a>,
+    /// The numbers that differ, each with its name.
+    numbers: Vec<(&'static str, [String; 2])>,
+    /// How long the runs are the same, unless they never differ.
+    divergence: Option<String>,
     /// The pages of both runs.
-    pub runs: [RunPage<'a>; 2],
+    runs: [RunPage<'a>; 2],
+}
+
+impl<'a> ComparePage<'a> {
+    /// The page of a comparison, with the pages of its runs.
+    #[must_use]
+    pub fn of(compare: &'a Comparison<'a>, runs: [RunPage<'a>; 2]) -> Self {
+        let numbers = compare::text::numbers(&compare.runs);
+        let divergence = compare.divergence.as_ref().map(Divergence::sentence);
+        Self { compare, numbers, divergence, runs }
+    }
+}
+
+impl PageData for ComparePage<'_> {
+    fn headings(&self) -> Vec<Heading> {
+        self.runs.iter().flat_map(PageData::headings).collect()
+    }
 }
 
 /// The data of the page of a sweep.
@@ -175,6 +211,8 @@ pub struct SweepPage<'a> {
     /// For each scenario, the [`RunPage`] of each cause's example as JSON, in the order of the
     /// causes. Empty if the runs are not at hand.
     examples: &'a [Vec<Box<RawValue>>],
+    /// For each sweep, its counts and its faults.
+    figures: Vec<Vec<Figure>>,
     /// For each sweep, the table of its metrics.
     metrics: Vec<Vec<Vec<String>>>,
     /// The plot of all sweeps, as SVG.
@@ -205,10 +243,17 @@ impl<'a> SweepPage<'a> {
             headings: sweeps.iter().map(Heading::of_sweep).collect(),
             sweep: sweeps,
             examples,
+            figures: sweeps.iter().map(figures::of_sweep).collect(),
             metrics,
             plot: plot::of_sweeps(sweeps),
             comparison,
         }
+    }
+}
+
+impl PageData for SweepPage<'_> {
+    fn headings(&self) -> Vec<Heading> {
+        self.heading.iter().chain(&self.headings).cloned().collect()
     }
 }
 
@@ -217,6 +262,10 @@ impl<'a> SweepPage<'a> {
 pub struct CheckPage<'a> {
     /// The verdict, as `--format json` prints it.
     pub check: &'a CheckReport,
+    /// The verdict in words.
+    heading: Heading,
+    /// The key that the first violation is about, if it is about one.
+    key: Option<&'a str>,
     /// The operations, in the order of their invocations. If there are too many, those around the
     /// first violation.
     pub operations: Vec<&'a OperationReport>,
@@ -246,7 +295,24 @@ impl<'a> CheckPage<'a> {
             shown.filter(|(index, operation)| around.contains(index) || is_evidence(operation));
         let shown_operations: Vec<_> = shown.map(|(_, operation)| operation).collect();
         let omitted = operations.len() - shown_operations.len();
-        Self { check, operations: shown_operations, omitted }
+
+        let keys: SortedSet<_> = (operations.iter().filter(|operation| is_evidence(operation)))
+            .map(|operation| operation.key.as_deref())
+            .collect();
+        let key = keys.first().copied().flatten().filter(|_| keys.len() == 1);
+        Self {
+            check,
+            heading: Heading::of_check(check),
+            key,
+            operations: shown_operations,
+            omitted,
+        }
+    }
+}
+
+impl PageData for CheckPage<'_> {
+    fn headings(&self) -> Vec<Heading> {
+        vec![self.heading.clone()]
     }
 }
 
@@ -267,9 +333,15 @@ pub fn data(page: &impl Serialize) -> String {
 
 /// The page of a [`RunPage`], a [`ComparePage`], a [`SweepPage`] or a [`CheckPage`].
 #[must_use]
-pub fn render(page: &impl Serialize) -> String {
-    let data = pack(data(page).as_bytes());
-    fill(TEMPLATE, &[("{{style}}", style()), ("{{script}}", script(&MODULES)), ("{{data}}", data)])
+pub fn render(page: &impl PageData) -> String {
+    let parts = [
+        ("{{style}}", style()),
+        ("{{script}}", script(&MODULES)),
+        ("{{data}}", pack(data(page).as_bytes())),
+        // This is the last part, because a user's text may look like a placeholder.
+        ("{{headings}}", page.headings().iter().map(Heading::html).collect()),
+    ];
+    fill(TEMPLATE, &parts)
 }
 
 /// Replaces each placeholder of a template by its part.
@@ -315,6 +387,7 @@ mod tests {
             who: format!("p{}", number % 3),
             from,
             to: Some(to),
+            key: None,
             label: format!("write {number}"),
             outcome: Phase::Ok,
         }

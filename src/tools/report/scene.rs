@@ -19,9 +19,10 @@ use elara_base::trace::Interest;
 use elara_base::trace::index::TraceIndex;
 use elara_base::words::Words;
 use elara_explanation::Explanation;
-use elara_run::report::{RunReport, RunVerdict, ViolationReport};
+use elara_run::report::{Overview, RunReport, RunVerdict, ViolationReport};
 use serde::Serialize;
 
+use crate::names::{fits, labels};
 pub use crate::scene::events::{Rank, SceneEvent};
 pub(crate) use crate::scene::operations::harms;
 pub use crate::scene::operations::{Activity, Harm, OperationGap, Proof, SceneOperation};
@@ -90,6 +91,9 @@ pub struct Scene {
     pub has_partial_roles: bool,
     /// The operations of clients. If there are too many, those around the violations and the steps.
     pub operations: Vec<SceneOperation>,
+    /// The number of operations before the final reads, if the run has such reads. Shrinking counts
+    /// only these.
+    pub operations_before_final_reads: Option<usize>,
     /// The operations that are left out.
     pub operation_gaps: Vec<OperationGap>,
     /// The time at which the page opens: the one that the user has chosen, or else `focus_ns`.
@@ -125,9 +129,18 @@ pub struct Scene {
 pub struct Lane {
     /// Its name.
     pub name: String,
+    /// Its name for narrow places, where a long name could be mistaken for another.
+    pub label: String,
     /// The group of the client; empty for a node.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub group: String,
+}
+
+impl Lane {
+    /// Its name if that fits into `width` pixels of a small text, and else its label.
+    pub(crate) fn name_within(&self, width: i32) -> &str {
+        if fits(&self.name, width) { &self.name } else { &self.label }
+    }
 }
 
 /// One step of the explanation.
@@ -198,16 +211,6 @@ impl Scene {
         at: Option<Instant>,
     ) -> Self {
         let overview = &run.overview;
-        let nodes = overview
-            .cluster
-            .names
-            .iter()
-            .map(|name| Lane { name: name.clone(), ..Lane::default() });
-        let clients = overview.clients.iter().enumerate().map(|(number, &group)| Lane {
-            name: format!("c{number}"),
-            group: overview.groups[group].clone(),
-        });
-
         let first_fault = overview.faults.first().map(|fault| fault.from.as_nanos());
         let focus =
             explanation.map(|explanation| explanation.at.as_nanos()).or(first_fault).unwrap_or(0);
@@ -243,7 +246,7 @@ impl Scene {
         let select = |class| index.select(Interest::FAULTS.and(class), u64::MAX);
         let mut scene = Self {
             title: format!("{}{without}", run.scenario),
-            lanes: nodes.chain(clients).collect(),
+            lanes: lanes(overview),
             shrunk_from_seed: None,
             length_ns: run.virtual_ns,
             focus_ns: focus,
@@ -273,6 +276,7 @@ impl Scene {
             has_partial_roles: run.overview.host().is_black_box(),
             roles: spans::roles(&select(Interest::ELECTIONS), run),
             operations: Vec::new(),
+            operations_before_final_reads: overview.final_reads_from.map(|_| run.invoked().count()),
             operation_gaps: Vec::new(),
             around_ns: at.map_or(focus, Instant::as_nanos),
             trace_length: index.events().len(),
@@ -321,6 +325,22 @@ impl Scene {
     pub(super) fn evidence_events(&self) -> impl DoubleEndedIterator<Item = u64> {
         self.evidence.iter().filter_map(|(_, event)| *event)
     }
+}
+
+/// The lanes of the nodes, and then those of the clients.
+fn lanes(overview: &Overview) -> Vec<Lane> {
+    let names = &overview.cluster.names;
+    let nodes = (names.iter().zip(labels(names))).map(|(name, label)| Lane {
+        name: name.clone(),
+        label,
+        ..Lane::default()
+    });
+    let clients = overview.clients.iter().enumerate().map(|(number, &group)| Lane {
+        name: format!("c{number}"),
+        label: format!("c{number}"),
+        group: overview.groups[group].clone(),
+    });
+    nodes.chain(clients).collect()
 }
 
 /// The position in the trace of the last event up to a time in nanoseconds.

@@ -150,6 +150,12 @@ fn searches_off<'a>(sweeps: impl IntoIterator<Item = &'a SweepReport>, page: &mu
 }
 
 fn title(name: &str, sweep: &SweepReport, page: &mut Page) {
+    let name = page.colors.paint(TextColor::Bold, name);
+    page.text += &format!("{name}  {}\n", properties(sweep).join(" · "));
+}
+
+/// The system, the seeds, and all else that identifies a sweep of a scenario.
+pub(crate) fn properties(sweep: &SweepReport) -> Vec<String> {
     let mut parts = vec![sweep.system.clone(), format!("seeds {}", sweep.seeds)];
     if let Some(shard) = sweep.shard {
         parts.push(format!("shard {shard}"));
@@ -157,24 +163,48 @@ fn title(name: &str, sweep: &SweepReport, page: &mut Page) {
     if !sweep.without.is_empty() {
         parts.push(format!("without {}", sweep.without.join(", ")));
     }
-    let name = page.colors.paint(TextColor::Bold, name);
-    page.text += &format!("{name}  {}\n", parts.join(" · "));
+    parts
+}
+
+/// The number of runs, and their numbers by verdict.
+pub(crate) fn run_counts(sweep: &SweepReport) -> String {
+    let [runs, ok, unknown] = [sweep.runs, sweep.ok, sweep.unknown].map(with_thousands_separators);
+    format!("{runs}: {ok} ok, {}, {unknown} unknown", count_of(sweep.violations, "violation"))
+}
+
+/// A line for each known failure, and one for the remembered seeds if there are any.
+pub(crate) fn known_and_remembered(sweep: &SweepReport) -> Vec<String> {
+    let known =
+        |(name, runs): (_, &u64)| format!("known failure in {}: {name}", count_of(*runs, "run"));
+    let mut lines: Vec<String> = sweep.known.iter().map(known).collect();
+
+    if sweep.remembered.runs > 0 {
+        let [runs, failures] =
+            [sweep.remembered.runs, sweep.remembered.failures].map(with_thousands_separators);
+        lines.push(format!("{runs} remembered seeds ran first: {failures} failed"));
+    }
+    lines
+}
+
+/// Says why the sweep has not run all its seeds, if it has not.
+pub(crate) fn early_stop(sweep: &SweepReport) -> Option<String> {
+    let reason = match sweep.stopped? {
+        Stopped::Time => "the time is up",
+        Stopped::Interrupted => "interrupted",
+        Stopped::Setup => "no set-up has succeeded",
+        Stopped::EmptyShard => "a shard has no runs",
+        Stopped::Error => "a seed could not be run",
+        Stopped::MaxFailures => "--max-failures is reached",
+    };
+    Some(format!("stopped early: {reason}"))
 }
 
 /// Adds the field `Runs`: the counts by verdict, and any known failures, remembered seeds, runs
 /// that did not repeat, and early stop.
 fn runs(sweep: &SweepReport, page: &mut Page) {
-    let [runs, ok, unknown] = [sweep.runs, sweep.ok, sweep.unknown].map(with_thousands_separators);
-    let violations = count_of(sweep.violations, "violation");
-    page.field("Runs", &format!("{runs}: {ok} ok, {violations}, {unknown} unknown"));
-    for (name, runs) in &sweep.known {
-        page.wrapped_line(&format!("known failure in {}: {name}", count_of(*runs, "run")));
-    }
-
-    if sweep.remembered.runs > 0 {
-        let [runs, failures] =
-            [sweep.remembered.runs, sweep.remembered.failures].map(with_thousands_separators);
-        page.line(&format!("{runs} remembered seeds ran first: {failures} failed"));
+    page.field("Runs", &run_counts(sweep));
+    for line in known_and_remembered(sweep) {
+        page.wrapped_line(&line);
     }
 
     if sweep.not_deterministic.is_empty() && sweep.run_twice > 0 {
@@ -188,16 +218,8 @@ fn runs(sweep: &SweepReport, page: &mut Page) {
         }
     }
 
-    if let Some(stopped) = sweep.stopped {
-        let reason = match stopped {
-            Stopped::Time => "the time is up",
-            Stopped::Interrupted => "interrupted",
-            Stopped::Setup => "no set-up has succeeded",
-            Stopped::EmptyShard => "a shard has no runs",
-            Stopped::Error => "a seed could not be run",
-            Stopped::MaxFailures => "--max-failures is reached",
-        };
-        page.line(&page.colors.paint(TextColor::Yellow, &format!("stopped early: {reason}")));
+    if let Some(stop) = early_stop(sweep) {
+        page.line(&page.colors.paint(TextColor::Yellow, &stop));
     }
 }
 

@@ -17,12 +17,12 @@ use elara_base::trace::LinkSet;
 use elara_run::report::Overview;
 use elara_simulation::outcome::{LeaderSpan, TimelineStep};
 
+use crate::names::elide_middle;
 use crate::text::{ColorMode, Style, TextColor, count_of, span};
 
 /// The number of labels on the axis.
 const TICKS: u64 = 5;
-/// The minimal and the maximal width of the names. A longer name loses its middle, because names
-/// often differ at their ends.
+/// The minimal and the maximal width of the names.
 const NAME_WIDTH_MIN: usize = 10;
 const NAME_WIDTH_MAX: usize = 20;
 /// The maximal number of nodes with a row.
@@ -132,18 +132,6 @@ fn legend(width: usize, leads: &str) -> Vec<String> {
         }
     }
     lines
-}
-
-/// Shortens a name to at most `width` columns.
-fn elide_middle(name: &str, width: usize) -> String {
-    let count = name.chars().count();
-    if count <= width {
-        return name.to_owned();
-    }
-
-    let head: String = name.chars().take((width - 1) / 2).collect();
-    let tail: String = name.chars().skip(count - width / 2).collect();
-    format!("{head}…{tail}")
 }
 
 struct Chart<'a> {

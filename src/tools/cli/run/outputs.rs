@@ -4,11 +4,10 @@ use std::path::Path;
 
 use elara_explanation::Explanation;
 use elara_history_check::remarks_of;
-use elara_report::page::RunPage;
+use elara_report::page::{PageData, RunPage};
 use elara_report::scene::Scene;
 use elara_report::{history, page};
 use elara_run::report::RunReport;
-use serde::Serialize;
 
 use crate::arguments::{Format, OutputArguments, TraceFile, TraceFormat};
 use crate::outputs::Kind;
@@ -85,7 +84,7 @@ fn write_pictures(
 }
 
 /// Writes a page, or only its data if the name of the file ends in `.json`.
-pub fn write_page(path: &Path, content: &impl Serialize) -> Result<(), Failure> {
+pub fn write_page(path: &Path, content: &impl PageData) -> Result<(), Failure> {
     let kind = Kind::page(path);
     let render = if kind == Kind::PageData { page::data } else { page::render };
     outputs::write(path, &kind, &render(content))

@@ -9,11 +9,13 @@ use elara_base::claim::Claim;
 use elara_base::history::Phase;
 use elara_base::primitives::time::nanos;
 use elara_base::trace::index::TracedOperation;
-use elara_base::trace::{Event, Fact};
+use elara_base::trace::{Event, Fact, Stage};
 use elara_base::words::{format_duration, operations, pictures, with_thousands_separators};
+use elara_checkers::metrics::is_answer;
 
 use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::diagram::canvas::{Anchor, Canvas, width};
+use crate::names::labels;
 use crate::scene::Harm;
 
 const ROW: i32 = 23;
@@ -34,6 +36,8 @@ pub(super) struct Answers<'a> {
     wrong_or_unanswered: Vec<&'a TracedOperation<'a>>,
     /// The number of writes of the group with the most. The bars of all groups have this scale.
     most_writes: u64,
+    /// The number of the event with which the recovery phase begins.
+    recovery_event: u64,
     /// The number of the latest event.
     last_event: u64,
 }
@@ -70,10 +74,19 @@ impl<'a> Answers<'a> {
         let calls = all.iter().map(|(_, call)| *call);
         let wrong_or_unanswered = calls.filter(is_wrong_or_unanswered).collect();
 
-        let writes = (0..GROUPS_MAX).map(|group| Self::writes_of(&all, group).count());
+        let has_bar = |call: &&TracedOperation<'_>| {
+            call.ended().is_none_or(|ended| ended.phase == Phase::Ok || !is_answer(ended))
+        };
+        let writes =
+            (0..GROUPS_MAX).map(|group| Self::writes_of(&all, group).filter(has_bar).count());
         let most_writes = writes.max().unwrap_or(0) as u64;
 
-        Some(Self { script, all, wrong_or_unanswered, most_writes, last_event: 0 })
+        let begins_recovery =
+            |event: &&Event| matches!(event.fact, Fact::PhaseBegan(Stage::Recovery));
+        let recovery = script.trace().iter().find(begins_recovery);
+        let recovery_event = recovery.map_or(u64::MAX, |event| event.number);
+
+        Some(Self { script, all, wrong_or_unanswered, most_writes, recovery_event, last_event: 0 })
     }
 
     /// The operations that have been invoked up to the latest event.
@@ -212,11 +225,21 @@ impl<'a> Answers<'a> {
         of_group.map(|(_, call)| *call).filter(|call| !call.invoked.operation.is_read())
     }
 
-    /// Draws the writes of a group of clients as a stacked bar: acknowledged, lost, unsuccessful.
+    /// Whether a failed write counts for the metric `refused-writes`. A CAS that has found another
+    /// value does not.
+    fn is_refused(&self, call: &TracedOperation<'_>) -> bool {
+        let is_measured = self.script.run.metrics.service.measured.start() <= call.invoked.due()
+            && call.begin.number < self.recovery_event;
+        is_measured && call.ended().is_some_and(|ended| !is_answer(ended))
+    }
+
+    /// Draws the writes of a group of clients as a stacked bar: acknowledged, lost, refused, and
+    /// with an unknown outcome.
     fn draw_group(&self, canvas: &mut Canvas, group: usize, name: &str, y: i32, now: u64) {
         let mut intact = 0;
         let mut lost = 0;
-        let mut unsuccessful = 0;
+        let mut refused = 0;
+        let mut unknown = 0;
         let mut waiting = 0;
         for call in Self::writes_of(self.invoked(), group) {
             match self.outcome(call) {
@@ -226,14 +249,16 @@ impl<'a> Answers<'a> {
                     lost += 1;
                 }
                 Some(Phase::Ok) => intact += 1,
-                Some(_) => unsuccessful += 1,
+                Some(Phase::Fail) => refused += u64::from(self.is_refused(call)),
+                Some(_) => unknown += 1,
                 None => waiting += 1,
             }
         }
 
         canvas.clipped((8, y + 12), "small", name, 52);
         let mut before = 0;
-        for (count, class) in [(intact, "ok"), (lost, "lost solid"), (unsuccessful, "fail")] {
+        let parts = [(intact, "ok"), (lost, "lost solid"), (refused, "fail"), (unknown, "info")];
+        for (count, class) in parts {
             let from = 60 + scaled(before, self.most_writes, WIDTH - 68);
             let to = 60 + scaled(before + count, self.most_writes, WIDTH - 68);
             if count > 0 {
@@ -243,10 +268,13 @@ impl<'a> Answers<'a> {
         }
 
         let [acknowledged, lost_count] = [intact + lost, lost].map(with_thousands_separators);
-        let rest = match (unsuccessful, waiting) {
-            (0, 0) => String::new(),
-            (0, _) => format!("{waiting} waiting"),
-            _ => format!("{} refused or timed out", with_thousands_separators(unsuccessful)),
+        let counted = |count, what| format!("{} {what}", with_thousands_separators(count));
+        let rest = match (refused, unknown, waiting) {
+            (0, 0, 0) => String::new(),
+            (0, 0, _) => counted(waiting, "waiting"),
+            (0, ..) => counted(unknown, "unknown"),
+            (_, 0, _) => counted(refused, "refused"),
+            _ => format!("{}, {}", counted(refused, "refused"), counted(unknown, "unknown")),
         };
         canvas.label((60, y + 28), "small", &format!("{acknowledged} acknowledged"));
         canvas.text((WIDTH - 8, y + 28), ("small dim", 11), Anchor::End, &rest);
@@ -288,7 +316,7 @@ impl Painter for Answers<'_> {
 
     fn draw(&self, canvas: &mut Canvas, now: u64) {
         let mut y = TITLE_HEIGHT;
-        for (group, name) in self.groups().iter().enumerate() {
+        for (group, name) in labels(self.groups()).iter().enumerate() {
             self.draw_group(canvas, group, name, y, now);
             y += GROUP_HEIGHT;
         }

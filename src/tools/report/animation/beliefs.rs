@@ -64,11 +64,12 @@ impl<'a> Beliefs<'a> {
             Fact::Claimed(Claim::Membership(Membership::Viewed { leader, .. }))
                 if self.script.shows_named_leaders() =>
             {
-                (Topic::Leader, Some(format!("leader: {}", words.node(*leader))))
+                (Topic::Leader, Some(format!("leader: {}", self.script.label(*leader))))
             }
             Fact::Claimed(Claim::Membership(Membership::Thinks { of, opinion })) => (
                 Topic::Failure(*of),
-                (*opinion == Opinion::Suspects).then(|| format!("{} has failed", words.node(*of))),
+                (*opinion == Opinion::Suspects)
+                    .then(|| format!("{} has failed", self.script.label(*of))),
             ),
             Fact::Claimed(Claim::Delivery(
                 Delivery::Notified { revision, .. } | Delivery::Changed { revision, .. },
@@ -144,7 +145,7 @@ impl Painter for Beliefs<'_> {
         }
 
         for (row, (node, beliefs)) in (0..).zip(self.nodes.iter()) {
-            let name = self.script.words.node(*node);
+            let name = self.script.label(*node);
             let y = TITLE_HEIGHT + ROW * row;
             canvas.clipped((8, y + 14), "small", &name, LEFT);
 

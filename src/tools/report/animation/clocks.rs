@@ -131,7 +131,7 @@ impl<'a> Clocks<'a> {
     }
 
     fn name(&self, issued: &IssuedStamp<'_>) -> String {
-        let node = issued.event.node.map(|node| self.script.words.node(node)).unwrap_or_default();
+        let node = issued.event.node.map(|node| self.script.label(node)).unwrap_or_default();
         match issued.operation {
             Some(operation) => {
                 format!("{node}: {}", operations::short_request(&operation.invoked.operation))
@@ -175,7 +175,7 @@ impl<'a> Clocks<'a> {
     fn draw_wall_clocks(&self, canvas: &mut Canvas, now: u64) {
         let mut y = TITLE_HEIGHT + 22 + ROW * self.stamps.len() as i32;
         for (node, time) in &self.wall_clocks(now) {
-            let name = format!("{}: wall clock now (upper bound)", self.script.words.node(*node));
+            let name = format!("{}: wall clock now (upper bound)", self.script.label(*node));
             canvas.clipped((8, y + 13), "small", &name, 206);
             canvas.rect([218, y, 60, CLOCK_ROW - 3], "g2 f", "");
             canvas.centred((248, y + 13), "small", &seconds(*time));

@@ -318,7 +318,8 @@ impl<'a> Cluster<'a> {
         } else {
             "small"
         };
-        canvas.fitted((*x, y + 4), class, name, 2 * NODE_HALF_WIDTH);
+        let label = scene.lanes[*lane].name_within(2 * NODE_HALF_WIDTH);
+        canvas.fitted((*x, y + 4), class, label, 2 * NODE_HALF_WIDTH);
 
         let below = match (absence, role) {
             (Some(absence), _) => &absence.text,

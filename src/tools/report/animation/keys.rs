@@ -193,9 +193,9 @@ impl Painter for Keys<'_> {
                 .map(|(_, node)| node)
                 .or_else(|| self.representatives(holder, now).first().copied());
             let name = match (holder, representative) {
-                (Holder::Node(node), _) => self.script.words.node(node),
+                (Holder::Node(node), _) => self.script.label(node),
                 (Holder::Group(group), Some(node)) => {
-                    format!("{group} on {}", self.script.words.node(node))
+                    format!("{group} on {}", self.script.label(node))
                 }
                 (Holder::Group(group), None) => group.to_string(),
             };
@@ -209,7 +209,7 @@ impl Painter for Keys<'_> {
 
             // A lesson leaves replication out, and calls a group by its leader.
             let label = match representative {
-                Some(node) if self.script.lesson().is_some() => self.script.words.node(node),
+                Some(node) if self.script.lesson().is_some() => self.script.label(node),
                 _ => name.clone(),
             };
             canvas.clipped((10, y + 16), "small", &label, LEFT);

@@ -329,7 +329,7 @@ impl<'a> Logs<'a> {
     /// Draws the row of a node: its snapshot, its entries, a triangle at its commit index, and its
     /// remark.
     fn draw_log(&self, canvas: &mut Canvas, node: NodeId, log: &Log, y: i32) {
-        let name = self.script.words.node(node);
+        let name = self.script.name_within(node, LEFT);
         canvas.clipped((8, y + 13), "small", &name, LEFT);
         if log.snapshot > 0 {
             canvas.rect(

@@ -213,7 +213,7 @@ impl Painter for Memory<'_> {
     }
 
     fn draw(&self, canvas: &mut Canvas, now: u64) {
-        let name = |row: &MemoryRow| format!("{}: {}", self.script.words.node(row.node), row.label);
+        let name = |row: &MemoryRow| format!("{}: {}", self.script.label(row.node), row.label);
         let widest = self.rows.iter().map(|row| width(&name(row), 10)).max().unwrap_or(0);
         let left = (widest + 18).min(WIDTH / 2);
 

@@ -9,7 +9,7 @@ use elara_base::trace::{Endpoint, Event, Fact};
 use crate::animation::cluster::places;
 use crate::animation::flights::Traffic;
 use crate::animation::lesson::Labels;
-use crate::animation::{Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH};
+use crate::animation::{NAME_WIDTH, Painter, PanelHeader, Script, TITLE_HEIGHT, WIDTH};
 use crate::diagram::canvas::{Canvas, width};
 
 const ROW: i32 = 20;
@@ -247,7 +247,11 @@ impl Painter for Messages<'_> {
         let top = TITLE_HEIGHT + 12;
         for &lane in &self.lanes {
             let x = self.x(lane).expect("it is a lane");
-            canvas.centred((x, top - 3), "small dim", &self.script.scene.lanes[lane].name);
+            canvas.centred(
+                (x, top - 3),
+                "small dim",
+                self.script.scene.lanes[lane].name_within(2 * NAME_WIDTH),
+            );
             canvas.path(&format!("M{x} {top}v{}", ROW * ROWS as i32 + 6), "grid", "");
         }
         for (number, row) in (1..).zip(&self.rows[self.rows.len().saturating_sub(ROWS)..]) {

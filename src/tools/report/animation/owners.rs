@@ -210,7 +210,7 @@ impl<'a> Owners<'a> {
     /// Draws the lease of the owner in `lane` by one clock, with the time that it has left.
     fn draw_lease(&self, canvas: &mut Canvas, lane: usize, clock: LeaseClock, y: i32, now: u64) {
         let owner = self.nodes[lane];
-        let name = self.script.words.node(owner);
+        let name = self.script.label(owner);
         let whose = match clock {
             LeaseClock::Holder => {
                 canvas.clipped((8, y + 8), "small", &format!("lease of {name}"), LEFT + 6);

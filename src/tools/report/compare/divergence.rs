@@ -46,6 +46,19 @@ pub struct Divergence {
 }
 
 impl Divergence {
+    /// Says how long the runs are the same, without a full stop.
+    pub(crate) fn sentence(&self) -> String {
+        let Self { at_ns, same_events, cause, .. } = self;
+        if *same_events == 0 {
+            return "The runs differ from the beginning".to_owned();
+        }
+
+        let how_long =
+            if *at_ns == 0 { "at first".into() } else { format!("for {}", span(*at_ns)) };
+        let until = if cause.is_empty() { String::new() } else { format!(", until {cause}") };
+        format!("The runs are the same {how_long}{until}")
+    }
+
     /// Where two runs diverge; `None` if they are the same.
     pub(super) fn of(runs: [&RunReport; 2]) -> Option<Self> {
         let (one, other) = first_difference(&runs[0].recording.trace, &runs[1].recording.trace)?;

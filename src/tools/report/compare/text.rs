@@ -9,9 +9,7 @@ use elara_run::report::RunReport;
 use crate::compare::{ComparedStep, Comparison, Divergence, RunSummary, Side};
 use crate::metrics::{detection, latency, list, outages};
 use crate::operations::outcome_counts;
-use crate::text::{
-    Detail, Style, TextColor, hanging, precise, span, with_thousands_separators, wrapped,
-};
+use crate::text::{Detail, Style, TextColor, hanging, precise, with_thousands_separators, wrapped};
 
 /// The width of the first column, which has names and times, and the space after it.
 const NAME_WIDTH: usize = 11;
@@ -51,7 +49,7 @@ pub fn render(comparison: &Comparison<'_>, style: Style) -> String {
 }
 
 /// The numbers that differ.
-fn numbers(runs: &[RunSummary<'_>; 2]) -> Vec<(&'static str, [String; 2])> {
+pub(crate) fn numbers(runs: &[RunSummary<'_>; 2]) -> Vec<(&'static str, [String; 2])> {
     type Number = fn(&RunReport) -> String;
     let all: [(&str, Number); 9] = [
         ("Operations", |run| outcome_counts(run.operations)),
@@ -129,18 +127,13 @@ impl Table {
 
     /// The paragraph that says how long the runs are the same, and what each of them does then.
     fn divergence(&self, runs: &[RunSummary<'_>; 2], divergence: &Divergence) -> String {
-        let Divergence { at_ns, same_events, cause, then } = divergence;
-        let time = span(*at_ns);
-        let text = if *same_events == 0 {
-            "The runs differ from the beginning:".to_owned()
-        } else {
-            let how_long = if *at_ns == 0 { "at first".into() } else { format!("for {time}") };
-            let until = if cause.is_empty() { String::new() } else { format!(", until {cause}") };
-            format!("The runs are the same {how_long}{until}. Then")
+        let text = match divergence.same_events {
+            0 => format!("{}:", divergence.sentence()),
+            _ => format!("{}. Then", divergence.sentence()),
         };
 
         let mut text = wrapped(&text, self.style.width).join("\n") + "\n";
-        for (run, then) in runs.iter().zip(then) {
+        for (run, then) in runs.iter().zip(&divergence.then) {
             text += &hanging(&format!("{}: {then}", run.label), "  ", self.style.width);
         }
         text + "\n"

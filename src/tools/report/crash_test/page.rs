@@ -3,27 +3,16 @@
 use elara_crash_test::report::{Covered, CrashReport, FailureGroup};
 use elara_diagnosis::finding::ShownOperation;
 
-use crate::crash_test::{check_output, conditions, finding, known, safe, sentences, subject};
-use crate::page::STYLE;
-use crate::text::{verdict_name, with_thousands_separators};
+use crate::crash_test::{check_output, known, safe, sentences};
+use crate::page::{Heading, STYLE};
+use crate::text::with_thousands_separators;
 use crate::xml::escaped;
 
 /// The page.
 #[must_use]
 pub fn render(report: &CrashReport) -> String {
-    let verdict = verdict_name(report.verdict());
-    let title = capitalized(&finding(report));
-    let subject = escaped(&subject(report));
-    let conditions = conditions(report);
-    let mut body = format!(
-        "<header class=\"{verdict}\">\n\
-         <p class=\"verdict\"><strong>{verdict}</strong> · <code>{subject}</code> \
-         {conditions}</p>\n\
-         <h1>{}</h1>\n\
-         </header>\n",
-        with_code_tags(&title)
-    );
-
+    let heading = Heading::of_crash_test(report);
+    let mut body = heading.html();
     body += &figures(report);
     body += &list("At risk", report.at_risk.as_deref().unwrap_or_default());
     body += &list("Not checked", &report.doubts);
@@ -45,7 +34,7 @@ pub fn render(report: &CrashReport) -> String {
          {body}</div></div>\n\
          </body>\n\
          </html>\n",
-        escaped(&title)
+        escaped(&heading.text)
     )
 }
 
@@ -90,11 +79,7 @@ fn mistake(group: &FailureGroup) -> String {
     if !output.is_empty() {
         text += &format!("<pre>{}</pre>\n", escaped(&output.join("\n")));
     }
-    text += &format!(
-        "<p class=\"conclusion\">{}</p>\n{}",
-        with_code_tags(conclusion),
-        paragraphs(notes)
-    );
+    text += &format!("<p class=\"conclusion\">{}</p>\n{}", escaped(conclusion), paragraphs(notes));
 
     format!(
         "<section class=\"part\">\n\
@@ -105,7 +90,7 @@ fn mistake(group: &FailureGroup) -> String {
          {}</div>\n\
          <p class=\"command\"><span>Run it again</span><code>{}</code></p>\n\
          </section>\n",
-        capitalized(&group.summary()),
+        escaped(&capitalized(&group.summary())),
         operations(&group.finding.operations),
         escaped(&group.replay)
     )
@@ -127,7 +112,7 @@ fn operations(operations: &[ShownOperation]) -> String {
             rows += &row("absent", "", "the fsync belongs here");
         }
         let (class, mark) = if *is_lost { ("undone", " <b>lost</b>") } else { ("kept", "") };
-        rows += &row(class, &number.to_string(), &(with_code_tags(&safe(clause)) + mark));
+        rows += &row(class, &number.to_string(), &(escaped(&safe(clause)) + mark));
         previous = *number;
     }
 
@@ -135,22 +120,7 @@ fn operations(operations: &[ShownOperation]) -> String {
 }
 
 fn paragraphs(sentences: &[String]) -> String {
-    sentences.iter().map(|sentence| ["<p>", &with_code_tags(sentence), "</p>\n"].concat()).collect()
-}
-
-/// A sentence as HTML, with the names between backticks as code.
-fn with_code_tags(sentence: &str) -> String {
-    let parts: Vec<String> = sentence.split('`').map(escaped).collect();
-    // A backtick without a partner is part of a program's text.
-    if parts.len().is_multiple_of(2) {
-        return escaped(sentence);
-    }
-
-    let tagged = |(index, part): (usize, &String)| match index % 2 {
-        0 => part.clone(),
-        _ => format!("<code>{part}</code>"),
-    };
-    parts.iter().enumerate().map(tagged).collect()
+    sentences.iter().map(|sentence| ["<p>", &escaped(sentence), "</p>\n"].concat()).collect()
 }
 
 fn capitalized(text: &str) -> String {

@@ -174,7 +174,10 @@ impl Overview<'_> {
         let (_, groups) = roles.first().map_or((0, 1), |role| role.part);
         let height = LANE.max(GROUP_HEIGHT * groups as i32);
 
-        self.name(self.y + height / 2 + 5, &scene.lanes[node].name);
+        self.name(
+            self.y + height / 2 + 5,
+            scene.lanes[node].name_within((NAME_WIDTH - 8) * 10 / 13),
+        );
         if roles.is_empty() || scene.has_partial_roles {
             self.rect((self.x(0), self.x(scene.length_ns)), (self.y, height), "class=\"up\"", "");
         }

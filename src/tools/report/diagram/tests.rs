@@ -49,7 +49,7 @@ fn explained(name: &str) -> (RunReport, Explanation) {
 
 /// A long run with many clients, a partition, and two leaders.
 fn long_scene(events: u64) -> Scene {
-    let lane = |name: String, group: &str| Lane { name, group: group.into() };
+    let lane = |name: String, group: &str| Lane { label: name.clone(), name, group: group.into() };
     let nodes = (0..7).map(|node| lane(format!("node-with-a-name-{node}"), ""));
     let clients = (0..40).map(|client| lane(format!("c{client}"), "somewhere far away"));
     // In nanoseconds.

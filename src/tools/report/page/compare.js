@@ -1,8 +1,8 @@
-// The page that compares two runs: their animations with a switch, how each run ended, where they
-// diverge, and their explanations side by side. Below is the full page of the run that the switch
-// selects.
+// The page that compares two runs: their animations with a switch, how each run ended, the numbers
+// that differ, where they diverge, and their explanations side by side. Below is the full page of
+// the run that the switch selects.
 
-import { make, moment, sentence, span } from "./dom.js";
+import { make, moment, sentence } from "./dom.js";
 import { player } from "./player.js";
 import { runPage } from "./run.js";
 
@@ -40,28 +40,40 @@ export function comparePage(element, page, hooks, signal) {
 }
 
 /** Both runs side by side. @param {ComparePage} page */
-function pair({ compare, runs }) {
-  const { divergence } = compare;
-  const heads = compare.runs.map(({ label, result, off, report }) =>
+function pair({ compare, numbers, divergence, runs }) {
+  const heads = compare.runs.map(({ label, result, off }, side) =>
     make(
       "div",
-      { class: `head ${report.verdict}` },
+      { class: `head ${runs[side].heading.verdict}` },
       make("strong", {}, sentence(label)),
       make("span", {}, `${sentence(result)}.`),
       ...off.map((text) => make("small", {}, text)),
     ),
   );
-  const long = divergence?.["at-ns"] ? `for ${span(divergence["at-ns"])}` : "at first";
-  const about = divergence
-    ? [make("strong", {}, `The runs are the same ${long}`)]
-    : [make("strong", {}, "The two runs are the same"), ": all events and their times."];
-  if (divergence) about.push(divergence.cause ? `, until ${divergence.cause}.` : ".");
-  const then = (divergence?.then ?? []).map((text) =>
+  const about = divergence ?? "The two runs are the same: all events and their times";
+  const then = (compare.divergence?.then ?? []).map((text) =>
     make("p", { class: "then" }, `Then ${text}.`.replace("….", "…")),
   );
   const explanations = runs.map(({ scene }) => make("ol", {}, ...scene.explanation.map(line)));
-  const parts = [...heads, make("p", { class: "divergence" }, ...about), ...then, ...explanations];
+  const labels = compare.runs.map(({ label }) => sentence(label));
+  const table = numbers.length > 0 ? [numbersTable(labels, numbers)] : [];
+  const same = make("p", { class: "divergence" }, `${about}.`);
+  const parts = [...heads, ...table, same, ...then, ...explanations];
   return make("section", { class: "pair", "aria-label": "Both runs" }, ...parts);
+}
+
+/**
+ * The numbers in which the runs differ.
+ * @param {string[]} labels
+ * @param {ComparePage["numbers"]} numbers
+ */
+function numbersTable(labels, numbers) {
+  const heads = labels.map((label) => make("th", { scope: "col" }, label));
+  const rows = numbers.map(([name, values]) =>
+    make("tr", {}, make("th", { scope: "row" }, name), ...values.map((it) => make("td", {}, it))),
+  );
+  const head = make("thead", {}, make("tr", {}, make("td"), ...heads));
+  return make("table", {}, head, make("tbody", {}, ...rows));
 }
 
 /** A step, with its number. @param {import("./data.js").Step} step */

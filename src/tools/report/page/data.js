@@ -32,14 +32,15 @@ import { firstWhere } from "./dom.js";
  *   name: string, "is-lost": boolean, "sent-row": number }[], repeats: boolean, conditions: { lane:
  *   number, kind: string, text: string }[] }} StepRow
  * @typedef {{ rows: StepRow[], states: StateChange[] }} StepTable
- * @typedef {{ lanes: { name: string, group?: string }[], "length-ns": number, "focus-ns": number,
+ * @typedef {{ lanes: { name: string, label: string, group?: string }[], "length-ns": number,
+ *   "focus-ns": number,
  *   "mistake-ns": number | null, expectation: string, explanation: Step[], contradiction?: string,
  *   violation: string, causes: number[], off: string[], faults: Fault[], absences: Absence[],
  *   roles: Role[], operations: Operation[], events: Event[], checker: string, "is-seen": boolean,
  *   "around-ns": number, missing: [number, number][], evidence: [string, number | null][],
  *   "also-violated": [number, string, number][], diagnosis?: string[], states?: StateChange[],
  *   "operation-gaps": OperationGap[], "shrunk-from-seed": number | string | null,
- *   "trace-length": number,
+ *   "trace-length": number, "operations-before-final-reads": number | null,
  *   "state-gaps-ns": number[][], plot?: string, steps?: StepTable }} Scene
  * @typedef {{ event: number, lane: number, fields: [string, string | null][] }} StateChange
  * @typedef {{ checker: string, "at-ns": number, message: string, evidence: string[], state?:
@@ -50,21 +51,24 @@ import { firstWhere } from "./dom.js";
  *   string[], digest: string, "virtual-ns": number, events: number, coverage: Record<string,
  *   number>, operations: Record<string, number>, messages: Record<string, number>, notices?: {
  *   kind: string, reason: string, count: number, machines: string[] }[], replay: string }} Report
- * @typedef {{ verdict: string, text: string, warnings: string[] }} Heading
+ * @typedef {{ verdict: string, "has-caveat": boolean, about: string, text: string, warnings:
+ *   string[] }} Heading
+ * @typedef {[string, string][]} Figures
  * @typedef {{ heading: Heading, run: Report, scene: Scene, animation:
- *   import("./player.js").Animation, metrics: string[][], scenario?: string }} RunPage
- * @typedef {{ "at-ns": number, "same-events": number, cause: string, then: [string, string] }}
- *   Divergence
+ *   import("./player.js").Animation, figures: Figures, metrics: string[][], scenario?: string }}
+ *   RunPage
+ * @typedef {{ then: [string, string] }} Divergence
  * @typedef {{ label: string, result: string, off: string[], report: Report }} ComparedRun
- * @typedef {{ compare: { runs: ComparedRun[], divergence: Divergence | null }, runs: RunPage[] }}
- *   ComparePage
+ * @typedef {{ compare: { runs: ComparedRun[], divergence: Divergence | null }, runs: RunPage[],
+ *   numbers: [string, string[]][], divergence: string | null }} ComparePage
  * @typedef {{ type: string, message: string, operations: number[], evidence: string[] }} Anomaly
  * @typedef {{ history: string, model: string, consistency: string, verdict: string, summary:
  *   string, operations: number, anomalies: Anomaly[], "unknown-because": string[], "not-checked":
  *   string[] }} Check
  * @typedef {{ index: number, ended: number | null, who: string, from: number, to: number |
  *   null, label: string, outcome: string }} Recorded
- * @typedef {{ check: Check, operations: Recorded[], omitted: number }} CheckPage
+ * @typedef {{ check: Check, heading: Heading, key: string | null, operations: Recorded[], omitted:
+ *   number }} CheckPage
  * @typedef {{ seed: number | string, checker: string, cause: string, file: string | null, replay:
  *   string }} Failure
  * @typedef {{ cause: string, runs: number, example: Failure, message: string, "first-broken"?:
@@ -78,7 +82,7 @@ import { firstWhere } from "./dom.js";
  *   notices?: Record<string, number>, stopped?: string, setting?: string[], remembered: { runs:
  *   number } }} Sweep
  * @typedef {{ heading: Heading | null, headings: Heading[], sweep: Sweep[], examples: RunPage[][],
- *   metrics: string[][][], plot: string, comparison: string }} SweepPage
+ *   figures: Figures[], metrics: string[][][], plot: string, comparison: string }} SweepPage
  * @typedef {RunPage | ComparePage | CheckPage | SweepPage} Page
  */
 

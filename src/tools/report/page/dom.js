@@ -75,6 +75,25 @@ export function counted(number, noun) {
 }
 
 /**
+ * The name of a lane if it fits into a width in pixels, and else its label.
+ * @param {{ name: string, label: string }} lane
+ * @param {number} width
+ */
+export function nameWithin({ name, label }, width) {
+  return name.length * 8 <= width ? name : label;
+}
+
+/** A word without the `s` of a plural, so that a search finds both forms. @param {string} word */
+export function singular(word) {
+  return word.replace(/(?<=[a-z]{3})s$/, "");
+}
+
+/** A text without its line breaks. @param {string} text */
+export function oneLine(text) {
+  return text.replace(/\s*\n\s*/g, " ");
+}
+
+/**
  * Binary search: the first index from which on `holds` is true, or `length` if there is none.
  * @param {number} length
  * @param {(index: number) => boolean} holds

@@ -1,21 +1,24 @@
 // The parts around the picture: the verdict, the explanation, the coverage, and the command that
 // repeats the run.
 
-import { counted, grouped, make, moment, sentence, span } from "./dom.js";
+import { counted, grouped, make, moment, sentence } from "./dom.js";
 
 /** @typedef {import("./data.js").Known} Known */
+
+/** A longer figure has a row to itself. */
+const FIGURE_CHARACTERS_MAX = 20;
 
 /**
  * The verdict, as elara has judged it.
  * @param {import("./data.js").Heading} heading
- * @param {(string | Node)[]} about
- * @param {string} command the command that shows the same result again
+ * @param {string} [command] the command that shows the same result again
  */
-export function heading({ verdict, text, warnings }, about, command) {
+export function heading({ verdict, "has-caveat": hasCaveat, about, text, warnings }, command) {
+  const name = make("strong", {}, verdict.replaceAll("-", " "));
   const element = make(
     "header",
-    { class: verdict },
-    make("p", { class: "verdict" }, make("strong", {}, verdict.replaceAll("-", " ")), ...about),
+    { class: hasCaveat ? `${verdict} caveat` : verdict },
+    make("p", { class: "verdict" }, name, ` · ${about}`),
     make("h1", {}, sentence(text)),
     ...warnings.map((warning) => make("p", { class: "note warning" }, sentence(warning))),
   );
@@ -51,16 +54,7 @@ export function copied(command, title = "Run it again") {
  * @param {(index: number) => void} [select] without it, the heading has no link to the mistake
  */
 export function runHeading({ heading: judged, run, scene }, known, select) {
-  // A recorded failure is often named after the pattern that was off.
-  const unsaid = run.without.filter((name) => !run.scenario.includes(name));
-  const without = unsaid.length > 0 ? ` · without ${unsaid.join(", ")}` : "";
-  const origin = scene["shrunk-from-seed"];
-  const seed = origin === null ? `seed ${run.seed}` : `shrunk from seed ${origin}`;
-  const about = [
-    `, ${scene.expectation} · `,
-    make("span", {}, `${run.scenario} · ${run.system} · ${seed}${without}`),
-  ];
-  const element = heading(judged, about, run.replay);
+  const element = heading(judged, run.replay);
   if (scene.violation)
     element
       .querySelector("h1")
@@ -127,7 +121,10 @@ export function explanation(known, select, missing) {
     );
   });
   if (violation >= 0) {
-    steps.push(
+    // Later steps may show what the nodes still wait for.
+    steps.splice(
+      known.explanation.filter((step) => step["at-ns"] <= scene["focus-ns"]).length,
+      0,
       line(
         violation,
         make("span", { class: "step bad" }, "!"),
@@ -170,20 +167,20 @@ export function explanation(known, select, missing) {
   const shown = events.length - Number(violation >= 0);
   if (shown < scene["trace-length"]) {
     const note =
-      `This page has ${grouped(shown)} of ${counted(scene["trace-length"], "event")}. ` +
+      `This page has ${grouped(shown)} of ${counted(scene["trace-length"], "trace line")}. ` +
       "A click on a gap gives the command that shows the events there.";
     element.append(make("p", { class: "note" }, note));
   }
   return element;
 }
 
-/** Counts as a list of terms. @param {[string, string][]} counts */
+/** Counts as a list of terms. @param {import("./data.js").Figures} counts */
 export function figures(counts) {
-  return make(
-    "dl",
-    { class: "figures" },
-    ...counts.map(([name, value]) => make("div", {}, make("dt", {}, name), make("dd", {}, value))),
-  );
+  const rows = counts.map(([name, value]) => {
+    const attributes = { class: value.length > FIGURE_CHARACTERS_MAX ? "long" : undefined };
+    return make("div", attributes, make("dt", {}, name), make("dd", {}, value));
+  });
+  return make("dl", { class: "figures" }, ...rows);
 }
 
 /** A plot. As an image, its styles stay out of the page. @param {string} svg @param {string} alt */
@@ -239,25 +236,4 @@ export function coverage(counts, none) {
     ([name, count]) => /** @type {[string, string]} */ ([name, grouped(count)]),
   );
   return marks.length > 0 ? figures(marks) : make("p", {}, none);
-}
-
-/** @param {import("./data.js").RunPage} page */
-export function runFigures({ run, scene }) {
-  const { messages, operations } = run;
-  return figures([
-    ["virtual time", span(run["virtual-ns"])],
-    ["nodes", String(scene.lanes.filter(({ group }) => !group).length)],
-    [
-      "operations",
-      `${grouped(operations.ok)} ok, ${grouped(operations.fail)} failed, ` +
-        `${grouped(operations.info)} unknown`,
-    ],
-    [
-      "messages",
-      `${grouped(messages.sent)} sent, ${grouped(messages.lost)} lost, ` +
-        `${grouped(messages.cut)} cut, ` +
-        counted(messages.duplicated, "duplicate"),
-    ],
-    ["digest", run.digest],
-  ]);
 }

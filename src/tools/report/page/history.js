@@ -5,13 +5,13 @@
 // bars overlap exactly if their operations were concurrent, and pauses take no room. The view opens
 // at the operation that fits into no legal order.
 
-import { counted, grouped, make, moment } from "./dom.js";
+import { counted, grouped, make, moment, singular } from "./dom.js";
 
 /**
  * An operation. `from` and `to` may have any unit, because only their order matters; no two are
  * equal. `to` is infinite if it never ended.
  * @typedef {{ who: string, key?: string, from: number, to: number, label: string, outcome: string,
- *   proof: "" | "proof" | "bad", about: () => string, go?: () => void }} Bar
+ *   proof: "" | "proof" | "bad", harm?: string, about: () => string, go?: () => void }} Bar
  */
 /**
  * Operations that the page leaves out. `at` is the `from` of the first one.
@@ -42,9 +42,9 @@ const OUTCOMES = [
  * @param {Bar[]} all
  * @param {string} words the initial content of the search field
  * @param {number} at where the view opens if no operation is marked
- * @param {Gap[]} [gaps]
+ * @param {{ gaps?: Gap[], remark?: string }} [run] the remark follows the number of operations
  */
-export function historyView(all, words, at, gaps = []) {
+export function historyView(all, words, at, { gaps = [], remark = "" } = {}) {
   // The shortest bar has two steps. They should have room for the label of a marked operation.
   const letters = all.reduce((most, bar) => Math.max(most, bar.proof ? bar.label.length : 0), 0);
   const step = Math.max(STEP_MIN, Math.min(STEP_MAX, (letters * BAR_LETTER) / 2 + SPACE));
@@ -94,8 +94,7 @@ export function historyView(all, words, at, gaps = []) {
   let gapColumns = [];
 
   function update() {
-    const wanted = input.value.split(/\s+/).filter((word) => word !== "");
-    const tests = wanted.map(finder);
+    const tests = (input.value.match(/(key\s+)?\S+/gi) ?? []).map(finder);
     const chosen = all.filter((bar) => tests.every((has) => has(bar)));
     const entries = [
       ...chosen.flatMap((bar, it) => [
@@ -120,7 +119,7 @@ export function historyView(all, words, at, gaps = []) {
     space.style.width = `${(entries.length + 1) * step + namesWidth}px`;
     space.style.height = sheet.style.height = `${names.length * LANE + 4}px`;
     const part = shown.length < all.length ? `${grouped(shown.length)} of ` : "";
-    count.textContent = part + counted(all.length, "operation");
+    count.textContent = part + counted(all.length, "operation") + remark;
     const first =
       shown.find((bar) => bar.proof === "bad") ??
       shown.find((bar) => bar.proof) ??
@@ -177,16 +176,25 @@ export function historyView(all, words, at, gaps = []) {
 }
 
 /**
- * A test for whether a bar has a word: its client, its key with or without the `k` before it, or a
- * value with or without its quotation marks.
- * @param {string} word
+ * A test for whether a bar has a term: its client, its key (`6`, `k6` or `key 6`), a value with or
+ * without its quotation marks, its outcome, or its harm, such as `lost`.
+ * @param {string} term
  * @returns {(bar: Bar) => boolean}
  */
-function finder(word) {
-  const escaped = word.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+function finder(term) {
+  /** @param {string} text */
+  const escaped = (text) => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
   const border = '[\\s:,[\\]()"]';
-  const pattern = new RegExp(`(${border}| k)${escaped}${border}`);
-  return (bar) => pattern.test(` ${bar.who} ${bar.key ?? ""} ${bar.label} `);
+  const [, key] = /^key\s+(.*)/i.exec(term) ?? [];
+  // In a transaction, a key follows the name of a read, a write or an append.
+  const pattern = new RegExp(
+    key === undefined
+      ? `(${border}| k)(${escaped(term)}|${escaped(singular(term))})${border}`
+      : ` (k|(r|w|append) )"?${escaped(key)}${border}`,
+  );
+  const outcomes = new Map(OUTCOMES);
+  return ({ who, key, label, outcome, harm }) =>
+    pattern.test(` ${who} ${key ?? ""} ${label} ${outcomes.get(outcome)} ${harm ?? ""} `);
 }
 
 /**
@@ -231,6 +239,7 @@ export function runBars({ scene, places }, select, missing) {
         to: events[1] ?? Infinity,
         label: (name ? `${name}: ` : "") + (outcome === "ok" ? `${asked}, ${result}` : asked),
         outcome: outcome ?? "info",
+        harm,
         proof: harm ? "bad" : proves === "evidence" ? "proof" : proves ? "bad" : "",
         about: () =>
           `${who} ${asked}\n` +

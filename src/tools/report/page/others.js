@@ -1,6 +1,6 @@
 // The pages of a recorded history and of a sweep.
 
-import { counted, grouped, make, span } from "./dom.js";
+import { counted, grouped, make } from "./dom.js";
 import { coverage, figures, heading, metricsTable, noticed, part, plotImage } from "./head.js";
 import { historyView, recordedBars } from "./history.js";
 import { runPage } from "./run.js";
@@ -16,12 +16,6 @@ const ROWS_MAX = 200;
  */
 export function checkPage(element, page) {
   const { check } = page;
-  const reasons = [
-    ...check["unknown-because"],
-    ...check["not-checked"].map((open) => `Not checked: ${open}`),
-  ];
-  const judged = `judged as ${check.model} at the level ${check.consistency}`;
-  const about = ` · ${check.history} · ${counted(check.operations, "operation")}, ${judged}`;
   const anomalies = check.anomalies.map((anomaly) => {
     const facts = anomaly.evidence
       .slice(0, FACTS_MAX)
@@ -36,8 +30,8 @@ export function checkPage(element, page) {
       make("ul", {}, ...facts),
     );
   });
-  const unknown = reasons.map((why) => make("p", { class: "note" }, why));
-  const operations = historyView(recordedBars(page), "", 0);
+  // At first, the history has only the operations on the key that the violation is about.
+  const operations = historyView(recordedBars(page), page.key === null ? "" : `k${page.key}`, 0);
   const omitted =
     page.omitted > 0
       ? [
@@ -48,13 +42,7 @@ export function checkPage(element, page) {
           ),
         ]
       : [];
-  element.append(
-    heading({ verdict: check.verdict, text: check.summary, warnings: [] }, [about], ""),
-    operations.element,
-    ...omitted,
-    ...unknown,
-    ...anomalies,
-  );
+  element.append(heading(page.heading), operations.element, ...omitted, ...anomalies);
   operations.update();
 }
 
@@ -110,20 +98,13 @@ export function sweepPage(element, page, hooks, signal) {
   );
   // Settings are run to be compared. Other sweeps look for failures, so these come first.
   const isComparison = page.sweep.some((sweep) => sweep.setting);
-  if (page.heading) {
-    const paths = page.sweep[0].setting?.map((assignment) => assignment.split("=")[0]) ?? [];
-    const scenarios = [...new Set(page.sweep.map((sweep) => sweep.scenario))].join(", ");
-    const by = isComparison ? `, by ${paths.join(" and ")}` : "";
-    element.append(heading(page.heading, [` · ${scenarios}${by}`], ""));
-  }
+  if (page.heading) element.append(heading(page.heading));
   if (isComparison)
     element.append(make("pre", { class: "wide", tabindex: 0 }, page.comparison), plot);
   for (const [position, sweep] of page.sweep.entries()) {
     const examples = page.examples[position] ?? [];
     const { causes, failures } = sweep;
-    const without = sweep.without.length > 0 ? ` · without ${sweep.without.join(", ")}` : "";
-    const title = [sweep.scenario, ...(sweep.setting ?? []), sweep.system].join(" · ");
-    element.append(heading(page.headings[position], [` · ${title}${without}`], ""));
+    element.append(heading(page.headings[position]));
     const rows = causes
       .slice(0, ROWS_MAX)
       .map(({ cause, runs, example, message, checker, shrunk, "first-broken": rule }, index) =>
@@ -180,13 +161,7 @@ export function sweepPage(element, page, hooks, signal) {
       part(
         "The sweep in numbers",
         failures.length === 0 && !isComparison,
-        figures([
-          ["ok", grouped(sweep.ok)],
-          ["violations", grouped(sweep.violations)],
-          ["unknown", grouped(sweep.unknown)],
-          ["events", grouped(sweep.events)],
-          ["virtual time", span(sweep["virtual-ns"])],
-        ]),
+        figures(page.figures[position]),
         metricsTable(page.metrics[position]),
         make("h3", {}, "Checkers, in runs"),
         make("ul", {}, ...checkers),

@@ -4,7 +4,7 @@
 // Only the visible part is drawn. The content of the scroller has the height of the whole picture;
 // one sheet in it stays in view, and is drawn again whenever the reader scrolls.
 
-import { counted, draw, make, moment, span } from "./dom.js";
+import { counted, draw, make, moment, nameWithin, oneLine, span } from "./dom.js";
 import { said } from "./data.js";
 import { MISSING, layout } from "./layout.js";
 import { distance, sentMessages } from "./arrows.js";
@@ -22,6 +22,8 @@ import { FAULT, FAULTS_MAX, drawBands } from "./lanes.js";
 /** The greatest distance, in pixels, between a message and a click that selects it. */
 const NEAR = 7;
 const ROOM_MIN = 240;
+/** The greatest length of a lane's name, which is also in `style.css`. */
+const HEAD = 80;
 /** The height of a second line of text. */
 const LINE = 13;
 /** The maximal number of kinds of events in a summary. */
@@ -75,16 +77,21 @@ export function picture(known, view, actions) {
   /** @param {string | undefined} name */
   const across = (name) => shape.order.get(lanes.get(name ?? "") ?? -1);
 
-  function refresh() {
+  /** The part of the picture that is drawn. @returns {Frame} */
+  function frameNow() {
     const top = scroller.scrollTop;
     const height = scroller.clientHeight;
-    const [first, last] = [
-      plan.below(top - 30),
-      Math.min(events.length - 1, plan.below(top + height + 30)),
-    ];
+    const first = plan.below(top - 30);
+    const last = Math.min(events.length - 1, plan.below(top + height + 30));
     /** @param {number} it */
     const y = (it) => Math.max(-40, Math.min(height + 40, plan.middle(it) - top));
-    const frame = { first, last, y, height };
+    return { first, last, y, height };
+  }
+
+  function refresh() {
+    const top = scroller.scrollTop;
+    const frame = frameNow();
+    const { height } = frame;
     const behind = drawBands(frame, { known, view, lasting, shape, across });
     drawing.replaceChildren(...behind, ...drawMessages(frame), ...drawMarks(frame));
     rows.replaceChildren(...drawRows(frame, top));
@@ -187,7 +194,7 @@ export function picture(known, view, actions) {
       const y = plan.middle(near) - top + (isEnd ? half : -half - MISSING);
       const ns = isEnd ? scene["length-ns"] : events[index]["at-ns"];
       const style = `top:${y}px;left:${shape.text}px`;
-      const text = `${counted(count, "event")} left out`;
+      const text = `${counted(count, "trace line")} left out`;
       found.push(
         make("div", { class: "gist missing", style, click: () => actions.missing(ns) }, text),
       );
@@ -242,8 +249,8 @@ export function picture(known, view, actions) {
       if (step !== undefined) row.append(make("span", badge, String(step)));
       const words = [
         make("b", {}, event.subject ?? event.on ?? ""),
-        ` ${event.clause} `,
-        make("small", {}, more),
+        ` ${oneLine(event.clause)} `,
+        make("small", {}, oneLine(more)),
       ];
       row.append(
         make(
@@ -267,25 +274,33 @@ export function picture(known, view, actions) {
     return !plan.stretches.some(({ from, to }) => from <= next && to > index);
   }
 
-  drawing.addEventListener("click", (click) => {
+  /**
+   * Selects the message whose arrow is near a click. The rows are below the arrows, and get all
+   * other clicks on them.
+   * @param {MouseEvent} click
+   */
+  function onClick(click) {
     const box = drawing.getBoundingClientRect();
     const [x, y] = [click.clientX - box.left, click.clientY - box.top];
     const top = scroller.scrollTop;
-    const first = plan.below(top);
-    const last = Math.min(events.length - 1, plan.below(top + scroller.clientHeight));
-    const near = inView({ first, last, y: (it) => plan.middle(it) - top, height: 0 }).map((it) => ({
-      ...it,
-      far: distance(it, x, y),
-    }));
-    const best = near.sort((one, other) => one.far - other.far)[0];
-    actions.select(best && best.far < NEAR ? best.message.start : plan.below(y + top));
-  });
+    const under = Math.min(events.length - 1, plan.below(y + top));
+    const fromMark = Math.hypot((across(events[under]?.on) ?? 0) - x, plan.middle(under) - top - y);
+    const isOnMark = plan.hasWords(under) && fromMark < NEAR;
+
+    const near = inView(frameNow()).map((it) => ({ ...it, far: distance(it, x, y) }));
+    const [best] = near.sort((one, other) => one.far - other.far);
+    if (best && best.far < NEAR && !isOnMark) {
+      click.stopPropagation();
+      actions.select(best.message.start);
+    } else if (click.target === space) actions.select(under);
+  }
+  space.addEventListener("click", onClick, { capture: true });
 
   function drawHeads() {
-    const longest = Math.max(...scene.lanes.map(({ name }) => name.length)) * 8;
+    const longest = Math.max(...scene.lanes.map((lane) => nameWithin(lane, HEAD).length)) * 8;
     const isLong = longest + 4 > shape.room;
     heads.className = isLong ? "heads long" : "heads";
-    heads.style.height = isLong ? `${Math.min(84, longest + 10)}px` : "";
+    heads.style.height = isLong ? `${Math.min(HEAD + 4, longest + 10)}px` : "";
     const current = lasting.roles.filter((band) => band.from <= view.at && band.to > view.at);
     heads.replaceChildren(
       ...[...shape.order].map(([lane, x]) => {
@@ -302,7 +317,7 @@ export function picture(known, view, actions) {
             title: [name, ...roles.map(({ text }) => text)].join("\n"),
             click: () => actions.node(name),
           },
-          name,
+          nameWithin(scene.lanes[lane], HEAD),
         );
       }),
     );
@@ -396,7 +411,7 @@ function gist(all) {
   }
   const kinds = [...counts].sort(([, one], [, other]) => other - one).map(([kind]) => kind);
   const more = kinds.length > KINDS_MAX ? ", …" : "";
-  return `${counted(all.length, "event")}: ${kinds.slice(0, KINDS_MAX).join(", ")}${more}`;
+  return `${counted(all.length, "line")}: ${kinds.slice(0, KINDS_MAX).join(", ")}${more}`;
 }
 
 /**

@@ -2,12 +2,12 @@
 // picture, and the details of the current event. A counterexample that lists its messages opens
 // with those steps instead.
 
-import { counted, isKeyFor, make, moment } from "./dom.js";
+import { counted, grouped, isKeyFor, make, moment } from "./dom.js";
 import { knownOf } from "./data.js";
 import { details } from "./details.js";
 import { filter, offAtFirst } from "./filter.js";
 import { copied, coverage, explanation, metricsTable, noticed, part } from "./head.js";
-import { plotImage, runFigures, runHeading } from "./head.js";
+import { figures, plotImage, runHeading } from "./head.js";
 import { help } from "./help.js";
 import { historyView, keyWord, runBars, runGaps } from "./history.js";
 import { ZOOM_MIN } from "./layout.js";
@@ -261,7 +261,10 @@ function eventsPage(element, page, hooks, signal) {
   // At first, the history has only the operations on the key that the violation is about.
   const named = known.scene.operations.find(({ proves }) => proves === "named");
   const around = events[known.after(known.scene["around-ns"])]?.event ?? 0;
-  const operations = historyView(bars, keyWord(named?.key), around, runGaps(known));
+  const early = known.scene["operations-before-final-reads"];
+  const remark = early === null ? "" : ` (the run has ${grouped(early)} before its final reads)`;
+  const gaps = runGaps(known);
+  const operations = historyView(bars, keyWord(named?.key), around, { gaps, remark });
   const seen = part("What clients saw", true, operations.element);
   // If clients saw the violation, their operations explain it best.
   const isOfClients = known.scene["is-seen"] && bars.some((bar) => bar.proof !== "");
@@ -282,7 +285,7 @@ function eventsPage(element, page, hooks, signal) {
     part(
       "The run in numbers",
       true,
-      runFigures(page),
+      figures(page.figures),
       ...(page.scene.plot ? [plotImage(page.scene.plot, "Latency and throughput over time")] : []),
       metricsTable(page.metrics),
       make("h3", {}, "Coverage"),

@@ -51,11 +51,26 @@ export function fieldTable({ rows, earlier }) {
 }
 
 /**
+ * The node at which an event happened. For an event of a client, it is the node that caused it, and
+ * for the violation that of the operation which it names.
+ * @param {import("./data.js").Known} known
+ * @param {number} index
+ * @param {string[]} nodes
+ */
+function nodeOf({ scene, events, places, violation, causes }, index, nodes) {
+  const named = scene.operations.find(({ proves }) => proves === "named");
+  let at = index === violation ? (places.get(named?.events.at(-1) ?? -1) ?? index - 1) : index;
+  while (at !== undefined && !nodes.includes(events[at].on ?? "")) [at] = causes(at);
+  return events[at]?.on;
+}
+
+/**
  * @param {import("./data.js").Known} known
  * @param {import("./layout.js").View} view
  * @param {import("./picture.js").Actions} actions
  */
-export function stateView({ scene, events, lanes, violation }, view, actions) {
+export function stateView(known, view, actions) {
+  const { scene, events, lanes, violation } = known;
   const { states } = scene;
   const event = events[view.at === violation ? view.at - 1 : view.at];
   if (!states || !event) return [];
@@ -71,7 +86,7 @@ export function stateView({ scene, events, lanes, violation }, view, actions) {
   }
   const nodes = scene.lanes.filter(({ group }) => !group).map(({ name }) => name);
   const latest = nodes[states.findLast((it) => it.event <= event.event)?.lane ?? 0];
-  const node = [view.node, event.on ?? ""].find((name) => nodes.includes(name)) ?? latest;
+  const node = nodes.includes(view.node) ? view.node : (nodeOf(known, view.at, nodes) ?? latest);
   const own = states.filter(({ lane }) => lane === lanes.get(node));
   const fields = fieldsAfter(own, event.event);
   /** @param {string} name */

@@ -1,15 +1,22 @@
 // The page of a counterexample: a sequence diagram with one row for each step, and below it the
 // states of all nodes after the current step. `scene/steps.rs` describes its data.
 
-import { draw, isKeyFor, make, moment } from "./dom.js";
+import { draw, isKeyFor, make, moment, nameWithin } from "./dom.js";
 import { fieldsAfter, isInGap } from "./state.js";
 
 /** @typedef {import("./data.js").StepRow} StepRow */
 
-/** The height of a row, and the width of all lanes and of one, in pixels. */
+/** The height of a line, and the width of all lanes and of one, in pixels. */
 const STEP_HEIGHT = 28;
 const LANES_WIDTH = 480;
 const LANE_WIDTH_MIN = 64;
+/** In a narrower window, the text of a step is below its arrows, and the row is this high. */
+const WINDOW_WIDTH_MIN = 720;
+const STACKED_HEIGHT = 64;
+/** The margins of the page in such a window. */
+const MARGINS = 40;
+
+/** @typedef {{ laneWidth: number, rowHeight: number }} Grid */
 
 /**
  * The diagram, the current step in full, and the states. It opens at the violation, which for
@@ -19,8 +26,13 @@ const LANE_WIDTH_MIN = 64;
  * @param {AbortSignal} signal removes the listener for keys
  */
 export function stepsView(scene, { rows, states }, signal) {
-  const names = scene.lanes.filter(({ group }) => !group).map(({ name }) => name);
-  const laneWidth = Math.max(LANE_WIDTH_MIN, Math.min(LANES_WIDTH, innerWidth / 2) / names.length);
+  const nodes = scene.lanes.filter(({ group }) => !group);
+  const names = nodes.map(({ name }) => name);
+  const isStacked = innerWidth < WINDOW_WIDTH_MIN;
+  const room = isStacked ? innerWidth - MARGINS : Math.min(LANES_WIDTH, innerWidth / 2);
+  const laneWidth = Math.max(LANE_WIDTH_MIN, room / names.length);
+  const rowHeight = isStacked ? STACKED_HEIGHT : STEP_HEIGHT;
+  const grid = { laneWidth, rowHeight };
   const last = rows.length - 1;
   let current = last;
 
@@ -34,17 +46,22 @@ export function stepsView(scene, { rows, states }, signal) {
       make("span", {}, row.action),
     ),
   );
-  const drawings = rows.map((row, index) => stepDrawing(row, index, laneWidth));
-  const bands = rows.flatMap((_, index) => conditionBands(rows, index, laneWidth));
+  const drawings = rows.map((row, index) => stepDrawing(row, index, grid));
+  const bands = rows.flatMap((_, index) => conditionBands(rows, index, grid));
   const width = laneWidth * names.length;
-  const height = STEP_HEIGHT * rows.length;
+  const height = rowHeight * rows.length;
   const lanes = names.map((_, lane) =>
     draw("path", { class: "lane", d: `M${(lane + 0.5) * laneWidth} 0v${height}` }),
   );
+  const heads = nodes.map((node) => make("b", { title: node.name }, nameWithin(node, laneWidth)));
   const diagram = make(
     "div",
-    { class: "sequence", tabindex: 0, style: `--lanes: ${width}px; --lane: ${laneWidth}px` },
-    make("div", { class: "names" }, ...names.map((name) => make("b", {}, name))),
+    {
+      class: isStacked ? "sequence stacked" : "sequence",
+      tabindex: 0,
+      style: `--lanes: ${width}px; --lane: ${laneWidth}px; --row: ${rowHeight}px`,
+    },
+    make("div", { class: "names" }, ...heads),
     draw("svg", { width, height, "aria-hidden": "true" }, ...bands, ...lanes, ...drawings),
     make("ol", {}, ...lines),
   );
@@ -76,8 +93,8 @@ export function stepsView(scene, { rows, states }, signal) {
 
   /** Scrolls to the current row and to its first change, without moving the page. */
   function reveal() {
-    const top = current * STEP_HEIGHT;
-    const lowest = top + 3 * STEP_HEIGHT - diagram.clientHeight;
+    const top = current * rowHeight;
+    const lowest = top + rowHeight + 2 * STEP_HEIGHT - diagram.clientHeight;
     diagram.scrollTop = Math.max(lowest, Math.min(diagram.scrollTop, top - STEP_HEIGHT));
     const change = table.querySelector(".changed")?.closest("tr");
     if (change) table.scrollTop = change.offsetTop - 2 * STEP_HEIGHT;
@@ -116,13 +133,13 @@ export function stepsView(scene, { rows, states }, signal) {
  * where it begins.
  * @param {StepRow[]} rows
  * @param {number} index
- * @param {number} laneWidth
+ * @param {Grid} grid
  */
-function conditionBands(rows, index, laneWidth) {
-  const y = index * STEP_HEIGHT;
+function conditionBands(rows, index, { laneWidth, rowHeight }) {
+  const y = index * rowHeight;
   return rows[index].conditions.flatMap(({ lane, kind, text }, position, all) => {
     const x = (lane + 0.5) * laneWidth;
-    const box = { x: x - 8, y, width: 16, height: STEP_HEIGHT };
+    const box = { x: x - 8, y, width: 16, height: rowHeight };
     const band = draw("rect", { class: `condition ${kind}`, ...box });
 
     const before = rows[index - 1]?.conditions ?? [];
@@ -137,11 +154,11 @@ function conditionBands(rows, index, laneWidth) {
  * The arrows and the mark of one step.
  * @param {StepRow} row
  * @param {number} index
- * @param {number} laneWidth
+ * @param {Grid} grid
  */
-function stepDrawing({ arrows, lane, mark }, index, laneWidth) {
+function stepDrawing({ arrows, lane, mark }, index, { laneWidth, rowHeight }) {
   const xOf = (/** @type {number} */ lane) => (lane + 0.5) * laneWidth;
-  const yOf = (/** @type {number} */ row) => (row + 0.5) * STEP_HEIGHT;
+  const yOf = (/** @type {number} */ row) => row * rowHeight + STEP_HEIGHT / 2;
   const y = yOf(index);
   const group = draw("g");
 

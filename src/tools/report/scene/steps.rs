@@ -77,7 +77,9 @@ impl StepTable {
 
         let violation = explained_violation(run, Some(explanation));
         if violation.is_some_and(|violation| violation.property.is_liveness()) {
-            rows.push(final_row(run, explanation));
+            // The last steps may show what the nodes wait for, long after the first timeout.
+            let last_ns = rows.last().map_or(0, |row| row.at_ns);
+            rows.push(final_row(run, explanation.at.as_nanos().max(last_ns)));
         }
         add_conditions(&mut rows, run, words);
 
@@ -91,11 +93,11 @@ impl StepTable {
 }
 
 /// The row of the state in which the nodes are stuck.
-fn final_row(run: &RunReport, explanation: &Explanation) -> StepRow {
+fn final_row(run: &RunReport, at_ns: u64) -> StepRow {
     StepRow {
-        at_ns: explanation.at.as_nanos(),
+        at_ns,
         action: "the final state, after the time for recovery".to_owned(),
-        end: last_event_until(run, explanation.at.as_nanos()),
+        end: last_event_until(run, at_ns),
         ..StepRow::default()
     }
 }

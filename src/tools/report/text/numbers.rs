@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use elara_base::primitives::time::nanos;
-use elara_run::report::{ProcessorUsage, RunReport, ViolationReport};
+use elara_run::report::{MessageCounts, ProcessorUsage, RunReport, ViolationReport};
 use elara_scenario::checkers;
 
 use crate::text::{Page, TextColor, comma_list, span, with_thousands_separators};
@@ -62,15 +62,8 @@ fn statistics(run: &RunReport, page: &mut Page) {
     }
     page.field_lines("Metrics", &metrics::aligned(&metrics::cells(&run.metrics)));
 
-    let messages = run.messages;
-    let [sent, delivered, lost, cut] =
-        [messages.sent, messages.delivered, messages.lost, messages.cut]
-            .map(with_thousands_separators);
-    page.wrapped_field(
-        "Messages",
-        &format!("{sent} sent, {delivered} delivered, {lost} lost, {cut} dropped by partitions"),
-    );
-    page.line(&format!("{} duplicated", with_thousands_separators(messages.duplicated)));
+    page.wrapped_field("Messages", &message_counts(run.messages));
+    page.line(&format!("{} duplicated", with_thousands_separators(run.messages.duplicated)));
 
     let disk = run.disk;
     let [writes, syncs, bytes] =
@@ -83,6 +76,14 @@ fn statistics(run: &RunReport, page: &mut Page) {
     ));
 
     page.wrapped_field("Faults", &names_with_counts(&run.faults));
+}
+
+/// The messages that were sent, and what became of them.
+pub(crate) fn message_counts(messages: MessageCounts) -> String {
+    let [sent, delivered, lost, cut] =
+        [messages.sent, messages.delivered, messages.lost, messages.cut]
+            .map(with_thousands_separators);
+    format!("{sent} sent, {delivered} delivered, {lost} lost, {cut} dropped by partitions")
 }
 
 fn coverage(run: &RunReport, page: &mut Page) {
@@ -103,7 +104,7 @@ fn evidence(violation: &ViolationReport, name: &str, page: &mut Page) {
     }
 }
 
-fn names_with_counts(counts: &BTreeMap<String, u64>) -> String {
+pub(crate) fn names_with_counts(counts: &BTreeMap<String, u64>) -> String {
     let entry = |(name, count): (_, &u64)| format!("{name} {}", with_thousands_separators(*count));
     comma_list(counts.iter().map(entry))
 }
