@@ -154,6 +154,11 @@ impl Visit {
             }
         }
 
+        // The page offers these too, and shows the refusal.
+        if at.as_nanos() > self.run.virtual_ns {
+            in_flight.clear();
+        }
+
         [
             for_nodes_in(&[running, paused], Action::Crash),
             for_nodes_in(&[down], Action::Restart),
@@ -311,6 +316,21 @@ fn actions_keep_the_past_without_the_pattern_too() {
     check_all((0..).zip(lessons()), |(seed, file)| {
         visit_at_random(&Visit::without_pattern(&file), seed, actions_max);
     });
+}
+
+#[test]
+fn a_message_cannot_be_dropped_after_the_end_of_the_run() {
+    let lesson = Visit::with_pattern("scenarios/lessons/heartbeat.json");
+    let end = Instant::from_nanos(lesson.run.virtual_ns);
+    let drop = lesson.past(end).filter_map(|event| {
+        let Fact::Sent { from, to, number, .. } = event.fact else { return None };
+        let [from, to] = [from, to].map(|end| lesson.run.overview.endpoint_name(end));
+        Some(Action::Drop { from, to, number })
+    });
+    let drop = drop.last().expect("the nodes send heartbeats");
+
+    let refusal = lesson.branch(end + Duration::from_nanos(1), &drop).err();
+    assert_eq!(refusal.as_deref(), Some("the run ends before that message arrives"));
 }
 
 #[test]

@@ -122,7 +122,10 @@ pub fn branch(
     if let Action::Drop { from, to, number } = action
         && branch.is_in_recovery()
     {
-        // The fate of a message holds in any phase, so nothing else changes.
+        // The fate of a message holds in any phase, so nothing else changes, not even the end.
+        if at.as_nanos() > run.virtual_ns {
+            return Err("the run ends before that message arrives".into());
+        }
         branch.drop_message([from, to], *number)?;
         branch.record_action_time();
         return Ok(ScenarioFile { scenario: branch.scenario, annotations: branch.annotations });
