@@ -32,7 +32,10 @@ pub const NODE: StarterCrate = StarterCrate {
     name: "tickets",
     files: &[
         ("Cargo.toml", include_str!("node/manifest.toml")),
-        (".cargo/config.toml", include_str!("node/config.toml")),
+        (
+            ".cargo/config.toml",
+            concat!(include_str!("node/config.toml"), "\n", include_str!("node/profile.toml")),
+        ),
         ("src/lib.rs", include_str!("node/lib.rs")),
         ("src/main.rs", include_str!("node/main.rs")),
         ("src/protocol.rs", include_str!("node/protocol.rs")),
@@ -51,7 +54,16 @@ pub const SERVICE: StarterCrate = StarterCrate {
     name: "counter",
     files: &[
         ("Cargo.toml", include_str!("node/service/manifest.toml")),
-        (".cargo/config.toml", include_str!("node/service/config.toml")),
+        (
+            ".cargo/config.toml",
+            concat!(
+                include_str!("node/service/config.toml"),
+                "\n",
+                include_str!("node/config.toml"),
+                "\n",
+                include_str!("node/profile.toml")
+            ),
+        ),
         ("src/lib.rs", include_str!("node/service/src/lib.rs")),
         ("tests/simulation.rs", include_str!("node/service/tests/simulation.rs")),
         ("examples/cli.rs", include_str!("node/service/examples/cli.rs")),

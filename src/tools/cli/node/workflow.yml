@@ -9,6 +9,9 @@ jobs:
   test:
     runs-on: ubuntu-latest
     timeout-minutes: 30
+    env:
+      # Optimises this crate too.
+      CARGO_PROFILE_DEV_OPT_LEVEL: 2
     steps:
       - uses: actions/checkout@v6
       - name: Property tests and regression tests
