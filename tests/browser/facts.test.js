@@ -177,7 +177,7 @@ testInBoth("a check opens at the failing key, and its values keep their spaces",
   assert.deepEqual(await page.locator(".bars .bar").allInnerTexts(), ['write k5 "x"']);
 });
 
-test("nodes whose long names begin alike can be told apart", async (context) => {
+test("nodes whose long names have a common prefix get different labels", async (context) => {
   const nodes = ["controller", "kafka-broker-eu-west-1a-0", "kafka-broker-eu-west-1a-1"];
   writePage("long-names", ["run", raft("long-names", { cluster: { nodes } })]);
   const page = await open(context, "long-names");

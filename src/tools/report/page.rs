@@ -299,7 +299,7 @@ impl<'a> CheckPage<'a> {
         let keys: SortedSet<_> = (operations.iter().filter(|operation| is_evidence(operation)))
             .map(|operation| operation.key.as_deref())
             .collect();
-        let key = keys.first().copied().flatten().filter(|_| keys.len() == 1);
+        let key = if keys.len() == 1 { keys.first().copied().flatten() } else { None };
         Self {
             check,
             heading: Heading::of_check(check),

@@ -110,7 +110,7 @@ impl<'a> UserRequest<'a> {
 
         let arrival = end.and_then(|end| arrival_between(index, last_attempt, end));
         let has_timed_out = operation.ended().is_some_and(|end| end.ended_by == EndedBy::Timeout);
-        let answered_by = arrival.filter(|_| !has_timed_out).map(|(_, node)| node);
+        let answered_by = if has_timed_out { None } else { arrival.map(|(_, node)| node) };
         let unanswered_by = (has_timed_out && arrival.is_none()).then_some(last_node);
         Some(Self { at, operation, chosen, retries, answered_by, unanswered_by })
     }

@@ -41,7 +41,8 @@ pub(crate) fn words(text: &str) -> Vec<&str> {
         let mut is_quoted = false;
         let mut is_escaped = false;
         for (index, character) in line.char_indices() {
-            let (before, after) = (&line[..index], &line[index + character.len_utf8()..]);
+            let before = &line[..index];
+            let after = &line[index + character.len_utf8()..];
             if character == '"' && !is_escaped {
                 is_quoted = !is_quoted && after.contains('"');
             }

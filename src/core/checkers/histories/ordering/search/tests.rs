@@ -197,7 +197,8 @@ const MODELS: [Model<'_>; 7] = [&KeyValue::ALL, &Counter, &Kv, &Set, &Queue, &Ba
 fn a_stall_at_any_step_leaves_the_verdict_as_it_is() {
     let mut below = random(3);
     for (index, model) in MODELS.into_iter().enumerate() {
-        let initial = model.initial_from(&Value::list([])).filter(|_| index == 5);
+        let is_bank = index == 5;
+        let initial = if is_bank { model.initial_from(&Value::list([])) } else { None };
         let starts = [Configuration {
             state: initial.unwrap_or_else(|| model.initial()),
             linearized: Vec::new(),
@@ -218,8 +219,9 @@ fn a_stall_at_any_step_leaves_the_verdict_as_it_is() {
                 let answer = call.answer.as_mut().filter(|answer| answer.value != Value::Nil)?;
                 Some((call.operation.function, &mut answer.value))
             });
-            let mut answered: Vec<_> = answered.filter(|_| below(2) == 0).collect();
-            if let [(one, first), .., (other, last)] = &mut answered[..]
+            let mut sample: Vec<_> = answered.collect();
+            sample.retain(|_| below(2) == 0);
+            if let [(one, first), .., (other, last)] = &mut sample[..]
                 && one == other
                 && !is_correct
             {
