@@ -1,4 +1,11 @@
-# Publishes the version that a tag names. docs/CONTRIBUTING.md has the steps before each release.
+# Publishes the version that a tag names. The steps of each release:
+#
+# 1. Choose a version according to docs/reference/compatibility.md. Set it in Cargo.toml, including
+#    the dependencies between elara's crates, and run `cargo update --workspace`.
+# 2. In docs/changelog.md, rename the `Unreleased` heading to the version and date, as in
+#    `## 0.1.0 (2027-02-01)`.
+# 3. Push, and wait until the nightly workflow passes.
+# 4. Push a tag such as `v0.1.0`.
 #
 # The first release also needs this set-up:
 #
