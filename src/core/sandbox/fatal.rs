@@ -317,9 +317,10 @@ impl Run<'_> {
         _ = watch.fatality.set(fatality);
         let is_first =
             watch.activity.set(Activity { turn, at, panics: turns.take_panics() }).is_ok();
-        watch.waiter.unpark();
 
+        // A thread that a node's turn wakes may change no file, but this one must save the run.
         turns.suspended(|| {
+            watch.waiter.unpark();
             // A further call means that the backtrace has crashed.
             _ = watch.backtrace.set(if is_first {
                 Backtrace::force_capture()
