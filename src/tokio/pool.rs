@@ -19,7 +19,6 @@ use elara_sandbox::Escape;
 use elara_sandbox::posix::{Thread, is_pool_thread, refuse, skip_time, suspend};
 use tokio::task::coop::unconstrained;
 
-use crate::network::resolver;
 use crate::process::Process;
 
 /// After the end of its process, a thread may wait this often. Then it is killed.
@@ -42,8 +41,6 @@ pub(crate) struct Pool {
     next_wait: Option<Arc<Wait>>,
     /// The waits for futexes, with their addresses, from the oldest on.
     futexes: Vec<(usize, Arc<Wait>)>,
-    /// Whether a fault could hit a look-up when the threads were last run.
-    pub has_lookup_faults: bool,
 }
 
 /// One wait of a thread.
@@ -175,9 +172,6 @@ impl Process {
             Machine::current(|machine| machine.random().shuffle(&mut ready));
         }
 
-        let nodes = self.network().host.nodes;
-        self.pool().has_lookup_faults =
-            Machine::current(|machine| resolver::has_faults(machine, nodes));
         for (thread, _) in ready {
             self.resume(thread, now);
         }

@@ -89,7 +89,7 @@ pub(crate) struct Watch {
     pub progress: AtomicU64,
     /// Whether the run waits until the others have ended their turns.
     pub is_waiting: AtomicBool,
-    /// Whether the thread of the run has stopped for good. One of a pool may still be running.
+    /// Whether the thread of the run has stopped for good. One of a pool may still be ending.
     pub has_stopped: AtomicBool,
     /// The code that the waiting thread must execute for the run.
     pub requests: Requests,
@@ -304,7 +304,8 @@ impl Run<'_> {
     /// thread crashes after the end of its node's process, only that thread stops.
     pub(crate) fn stop(&self, fatality: Fatality) -> ! {
         // After one thread has called `exit`, Rust would block each other that ends the process.
-        if !matches!(fatality, Fatality::Stated(_)) {
+        // The interrupt of a hang is no crash.
+        if !matches!(fatality, Fatality::Stated(_)) && self.watch.fatality.get().is_none() {
             overrides::threads::exit_if_process_has_ended();
         }
 

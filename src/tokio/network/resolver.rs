@@ -7,10 +7,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use elara_base::node::context::Machine;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::network_error::NetworkError;
-use elara_sandbox::posix::is_pool_thread;
 use elara_tcp::address::{address_after, address_of};
 
 use crate::process::Process;
@@ -28,13 +26,6 @@ pub(crate) enum LookupError {
     Unknown,
     /// A fault has hit the look-up.
     Temporary,
-}
-
-/// Whether the look-up of another host's name may give anything but its first address at once.
-pub(crate) fn has_faults(machine: &Machine<'_>, nodes: u32) -> bool {
-    machine.has_network_error(NetworkError::LookupFails)
-        || machine.has_network_error(NetworkError::LookupSlow)
-        || (0..nodes).any(|node| machine.moves_of(NodeId(node)) > 0)
 }
 
 /// Serves one look-up of a process.
@@ -67,11 +58,6 @@ impl Resolver {
         let host = process.network().host;
         if peer == host.node {
             return Ok(host.address().into());
-        }
-
-        // A thread of the pool reaches the machine only with two switches between threads.
-        if is_pool_thread() && !process.pool().has_lookup_faults {
-            return Ok(address_of(peer).into());
         }
 
         let answer = process.ask(|machine| {

@@ -1,7 +1,10 @@
 //! The threads of tokio's pool in a node: their locks, their panics and their order.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::hint::black_box;
+use std::sync::{Arc, Barrier, Mutex};
+use std::thread;
 
 use elara::run::RunVerdict;
 use elara_tokio::{Cluster, claims, service};
@@ -43,7 +46,7 @@ fn a_task_may_not_wait_for_a_lock_whose_holder_sleeps() {
         let held = Arc::clone(&lock);
         spawn_blocking(move || {
             let _held = held.lock();
-            std::thread::sleep(SECOND);
+            thread::sleep(SECOND);
         });
         sleep(MILLISECOND).await;
         drop(lock.lock());
@@ -114,7 +117,7 @@ fn fastrand_depends_only_on_the_seed_in_tasks_and_in_each_thread() {
     let cluster = scripted(async |_| {
         let draw = || {
             claims::cover(&fastrand::u64(..).to_string());
-            std::thread::sleep(MILLISECOND);
+            thread::sleep(MILLISECOND);
         };
         // The first one sleeps, so the second gets a thread of its own.
         let first = spawn_blocking(draw);
@@ -144,7 +147,7 @@ fn a_lock_that_runs_share_changes_no_digest() {
                 let shared = Arc::clone(&shared);
                 spawn_blocking(move || {
                     let guard = shared.lock().unwrap();
-                    (0..20_000).for_each(|step| _ = std::hint::black_box(step));
+                    (0..20_000).for_each(|step| _ = black_box(step));
                     drop(guard);
                     std::fs::write(format!("{round}-{index}"), "x")
                 })
@@ -159,7 +162,7 @@ fn a_lock_that_runs_share_changes_no_digest() {
 
     let alone = run(&cluster, 1);
     assert_eq!(alone.verdict, RunVerdict::Ok, "{alone}");
-    std::thread::scope(|scope| {
+    thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| (0..5).for_each(|_| assert_eq!(run(&cluster, 1).digest, alone.digest)));
         }
@@ -174,4 +177,95 @@ fn block_on_within_block_in_place_is_told_its_remedy() {
         Ok(())
     });
     expect_failure(&cluster, &["call `block_on` in `spawn_blocking`"]);
+}
+
+/// What three overlapping jobs see of their threads, before and after a wait.
+async fn threads_of_jobs() -> Vec<[String; 2]> {
+    thread_local!(static NAME: Cell<&str> = const { Cell::new("unset") });
+
+    let barrier = Arc::new(Barrier::new(3));
+    let jobs = ["a", "b", "c"].map(|name| {
+        let barrier = Arc::clone(&barrier);
+        spawn_blocking(move || {
+            let (id, first) = (thread::current().id(), NAME.replace(name));
+            barrier.wait();
+            let is_same = thread::current().id() == id;
+            [format!("{first} {} {is_same}", NAME.replace(first)), format!("{id:?}")]
+        })
+    });
+    let mut seen = Vec::new();
+    for job in jobs {
+        seen.push(job.await.unwrap());
+    }
+    seen.push([NAME.get().into(), format!("{:?}", thread::current().id())]);
+    seen
+}
+
+#[test]
+fn each_thread_has_its_own_thread_locals_and_id_as_in_tokio() {
+    let real = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let expected = real.block_on(threads_of_jobs());
+
+    let cluster = scripted(async move |_| {
+        let seen = threads_of_jobs().await;
+        assert!(seen.iter().zip(&expected).all(|(one, other)| one[0] == other[0]), "{seen:?}");
+        assert_eq!(BTreeSet::from_iter(seen.iter().map(|it| &it[1])).len(), 4);
+        Ok(())
+    });
+    cluster.expect_ok(1..=3);
+}
+
+#[test]
+fn the_destructor_of_a_thread_local_may_wait_for_the_disk() {
+    struct Saves;
+    impl Drop for Saves {
+        fn drop(&mut self) {
+            _ = std::fs::write("saved", "x");
+        }
+    }
+    thread_local!(static SAVES: Saves = const { Saves });
+
+    let cluster = scripted(async |_| {
+        spawn_blocking(|| SAVES.with(|_| ())).await?;
+        assert!(std::fs::read("saved").is_err());
+        // tokio ends a thread that is idle for ten seconds.
+        sleep(11 * SECOND).await;
+        assert_eq!(std::fs::read("saved")?, b"x");
+        Ok(())
+    });
+    cluster.expect_ok(1..=3);
+}
+
+/// Expects that this blocking work, after a wait, ends the test program with these texts.
+fn expect_fatal(work: fn(), texts: &[&str]) {
+    let cluster = scripted(async move |_| {
+        let job = spawn_blocking(move || {
+            thread::sleep(MILLISECOND);
+            work();
+        });
+        Ok(job.await?)
+    });
+    let errors = support::failure_alone(|| cluster.expect_ok(7..=7), &[]);
+    for text in [&["error: with seed 7", "replay: ELARA_RECORD="], texts].concat() {
+        assert!(errors.contains(text), "no {text:?} in\n{errors}");
+    }
+}
+
+#[test]
+fn a_stack_overflow_in_blocking_work_names_the_seed_and_the_function() {
+    #[inline(never)]
+    fn descend(depth: u64) -> u64 {
+        let frame = black_box([depth; 1_000]);
+        if frame[0] == u64::MAX { 0 } else { descend(depth + 1) + black_box(frame)[1] }
+    }
+    expect_fatal(|| _ = black_box(descend(0)), &["overflowed its stack", "descend\n"]);
+}
+
+#[test]
+fn so_does_an_abort() {
+    #[inline(never)]
+    fn give_up() {
+        std::process::abort();
+    }
+    expect_fatal(give_up, &["has aborted", "give_up"]);
 }

@@ -29,6 +29,19 @@ fn a_node_that_blocks_for_good_names_its_seed() {
 }
 
 #[test]
+fn so_does_blocking_work_that_never_waits_and_it_is_in_the_backtrace() {
+    #[inline(never)]
+    fn compute() {
+        while std::hint::black_box(true) {}
+    }
+    let cluster = scripted(async |_| Ok(tokio::task::spawn_blocking(compute).await?));
+
+    let errors = support::failure_alone(|| cluster.expect_ok(7..=7), &[]);
+    assert!(errors.contains("with seed 7") && errors.contains("not returned for 15s"), "{errors}");
+    assert!(errors.contains("compute"), "{errors}");
+}
+
+#[test]
 fn a_loop_that_waits_for_the_clock_spins() {
     expect_spin(&scripted(async |_| {
         let start = Instant::now();

@@ -1,21 +1,24 @@
 //! The threads of a runtime's pool for blocking work, and the futexes for which they wait.
 //!
-//! Each is a real thread, but it runs only while the thread of the run waits in
-//! [`resume`](Thread::resume). So the threads of a run act as one, and share its state.
+//! Each is a real thread, but its code runs only within [`resume`](Thread::resume). So the threads
+//! of a run act as one, and share its state.
+//!
+//! A switch between real threads costs more than most of the work between two switches. So the
+//! thread of the run executes the main function as a [`Coroutine`]. The real thread only starts,
+//! and at its end runs the destructors of its thread-locals.
 
-use std::cell::{Cell, RefCell, UnsafeCell};
+use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use std::{mem, ptr};
 
-use libc::{c_int, c_long, c_void, pthread_attr_t, pthread_t, sem_t, timespec};
+use libc::{c_int, c_long, c_void, pthread_attr_t, pthread_t, timespec};
 
+use super::coroutine::Coroutine;
 use super::seccomp::{execute, launch, with_errno};
-use super::{
-    counter, fail_with_errno, length_of_wait, posix, refuses, timespec_of, with_signal_handlers,
-};
+use super::{counter, fail_with_errno, length_of_wait, note_stack, posix, refuses, timespec_of};
 use crate::other_runs::{GracePeriod, count_wake, wake_count};
 use crate::other_threads::Waker;
 use crate::posix::Posix;
@@ -70,9 +73,9 @@ overrides! {
 pub struct Thread(Arc<Shared>);
 
 struct Shared {
-    /// The thread of the pool waits for the first, and the thread of the run for the second. Unlike
-    /// Rust's locks, semaphores never reach our `syscall`.
-    semaphores: [UnsafeCell<sem_t>; 2],
+    /// The real thread that may run: [`POOL`] or [`RUN`]. The other one waits for this futex.
+    running: AtomicU32,
+    coroutine: Coroutine,
     run: *const Run<'static>,
     stack_bytes: usize,
     /// Code that the thread of the run must call before it lets the other one go on.
@@ -81,54 +84,58 @@ struct Shared {
     has_ended: Cell<bool>,
 }
 
-// SAFETY: the semaphores let only one of the two threads run at a time.
+// SAFETY: `running` lets only one of the two threads use the other fields at a time.
 unsafe impl Send for Shared {}
 // SAFETY: the same.
 unsafe impl Sync for Shared {}
 
-const POOL: usize = 0;
-const RUN: usize = 1;
+const POOL: u32 = 0;
+const RUN: u32 = 1;
 
 impl Shared {
-    fn post(&self, side: usize) {
-        // SAFETY: the semaphore is initialised, and does not move.
-        unsafe { libc::sem_post(self.semaphores[side].get()) };
+    /// Calls futex(2) on `running`. Unlike the C library, this uses no thread-local.
+    fn futex(&self, operation: c_int, value: u32) {
+        let operation = operation | libc::FUTEX_PRIVATE_FLAG;
+        let arguments = [self.running.as_ptr() as c_long, operation.into(), value.into()];
+        // SAFETY: the word is an atomic, and a wait has no timeout.
+        unsafe { execute(libc::SYS_futex, &arguments) };
     }
 
-    fn wait(&self, side: usize) {
-        // SAFETY: the same. It fails only if a signal interrupts it.
-        while unsafe { libc::sem_wait(self.semaphores[side].get()) } != 0 {}
+    fn wake(&self, side: u32) {
+        self.running.store(side, Ordering::Release);
+        self.futex(libc::FUTEX_WAKE, 1);
     }
 
-    /// Waits until the thread of the pool is resumed or killed.
-    fn wait_for_resume(&self) {
+    fn wait(&self, side: u32) {
+        while self.running.load(Ordering::Acquire) != side {
+            self.futex(libc::FUTEX_WAIT, POOL + RUN - side);
+        }
+    }
+
+    /// Lets the real thread of the pool sleep until it is woken, and ends it if it is killed.
+    fn sleep(&self) {
+        self.wake(RUN);
         self.wait(POOL);
-        if self.is_killed.get() {
-            self.exit();
-        }
-    }
-
-    /// Returns from the last `resume` of the thread of the pool.
-    fn end(&self) {
-        // SAFETY: the caller of `resume` keeps the run alive.
-        let run = unsafe { &*self.run };
-        run.threads.set(run.threads.get() - 1);
-        if run.is_guarded {
-            counter::intercept(false);
-        }
-        CURRENT.set(ptr::null());
-        self.has_ended.set(true);
-        self.post(RUN);
-    }
-
-    /// Ends the thread of the pool where it stands, without any destructor.
-    fn exit(&self) -> ! {
-        self.end();
-        loop {
+        while self.is_killed.get() {
             // SAFETY: the C library does not learn of this end, so it never frees the stack. For
             // all that refers to it, the thread only waits for ever.
             unsafe { execute(libc::SYS_exit, &[0]) };
         }
+    }
+
+    /// Returns from the `resume` that runs the thread of the pool.
+    fn suspend(&self) {
+        // SAFETY: only code that has this state in `CURRENT` calls this.
+        if !unsafe { self.coroutine.suspend() } {
+            self.sleep();
+        }
+    }
+
+    fn note_end(&self) {
+        // SAFETY: the caller of `resume` or `kill` keeps the run alive.
+        let run = unsafe { &*self.run };
+        run.threads.set(run.threads.get() - 1);
+        self.has_ended.set(true);
     }
 }
 
@@ -144,7 +151,13 @@ struct EndOfThread(Arc<Shared>);
 
 impl Drop for EndOfThread {
     fn drop(&mut self) {
-        self.0.end();
+        self.0.note_end();
+        // SAFETY: the caller of `resume` keeps the run alive.
+        if unsafe { &*self.0.run }.is_guarded {
+            counter::intercept(false);
+        }
+        CURRENT.set(ptr::null());
+        self.0.wake(RUN);
     }
 }
 
@@ -161,32 +174,35 @@ impl Thread {
         extern "C" fn main(both: *mut c_void) -> *mut c_void {
             // SAFETY: `start` has passed on this box.
             let (shared, launch) = *unsafe { Box::from_raw(both.cast::<(Arc<Shared>, Launch)>()) };
-            shared.wait_for_resume();
-
-            let stack_bytes = shared.stack_bytes;
-            CURRENT.set(Arc::as_ptr(&shared));
-            OWNER.set(Some(EndOfThread(shared)));
-            (launch.prologue)();
+            let mut launch = Some(launch);
             let mut result = ptr::null_mut();
-            with_signal_handlers(stack_bytes, || result = (launch.start)(launch.argument));
+            let mut code = || {
+                let Launch { prologue, start, argument } = launch.take().expect("it starts once");
+                note_stack(shared.stack_bytes);
+                CURRENT.set(Arc::as_ptr(&shared));
+                OWNER.set(Some(EndOfThread(Arc::clone(&shared))));
+                prologue();
+                result = start(argument);
+            };
+            // SAFETY: the stack has this size. This thread is woken only when the code has
+            // returned, or else to be killed.
+            unsafe { shared.coroutine.lend(&mut code, shared.stack_bytes, || shared.sleep()) };
             result
         }
 
-        // SAFETY: Rust passes attributes, and the semaphores are initialised at their final place.
+        // SAFETY: Rust passes attributes.
         let started = in_turn(|run| unsafe {
             let mut stack_bytes = 0;
             libc::pthread_attr_getstacksize(attributes, &raw mut stack_bytes);
             let shared = Arc::new(Shared {
-                semaphores: mem::zeroed(),
+                running: POOL.into(),
+                coroutine: Coroutine::default(),
                 run: ptr::from_ref(run).cast(),
                 stack_bytes,
                 request: Cell::new(None),
                 is_killed: Cell::new(false),
                 has_ended: Cell::new(false),
             });
-            for semaphore in &shared.semaphores {
-                libc::sem_init(semaphore.get(), 0, 0);
-            }
 
             let both = Box::into_raw(Box::new((Arc::clone(&shared), launch)));
             match run.turns.suspended(|| libc::pthread_create(id, attributes, main, both.cast())) {
@@ -209,33 +225,49 @@ impl Thread {
     /// Unless the thread of its run calls this.
     #[must_use]
     pub fn resume(&self) -> bool {
-        let is_own = on_run(|run| ptr::addr_eq(run, self.0.run));
-        assert!(is_own == Some(true) && !is_pool_thread(), "only its run resumes a thread");
-
-        while !self.0.has_ended.get() {
-            self.0.post(POOL);
-            self.0.wait(RUN);
-            let Some(request) = self.0.request.take() else { break };
+        let shared = self.suspended();
+        loop {
+            if !shared.coroutine.resume() {
+                shared.wake(POOL);
+                shared.wait(RUN);
+            }
+            let Some(request) = shared.request.take() else { break };
             // SAFETY: the other thread has lent this closure, and waits until it has returned.
             unsafe { (*request)() };
         }
-        !self.0.has_ended.get()
+
+        if shared.is_killed.get() {
+            self.kill();
+        }
+        !shared.has_ended.get()
     }
 
     /// Ends the thread where it is suspended, as the end of a process does. Its memory leaks.
     ///
     /// # Panics
     /// Unless the thread of its run calls this.
-    pub fn kill(self) {
-        self.0.is_killed.set(true);
-        assert!(!self.resume(), "a thread that is killed ends");
+    pub fn kill(&self) {
+        let shared = self.suspended();
+        shared.is_killed.set(true);
+        shared.note_end();
+        shared.wake(POOL);
+    }
+
+    /// The state of the thread, once it has started and sleeps.
+    fn suspended(&self) -> &Shared {
+        let is_own = on_run(|run| ptr::addr_eq(run, self.0.run));
+        assert!(is_own == Some(true) && !is_pool_thread(), "only its run resumes a thread");
+        self.0.wait(RUN);
+        assert!(!self.0.has_ended.get(), "a thread ends once");
+        &self.0
     }
 }
 
 /// Ends this thread if it is one of a pool whose process has ended.
 pub(crate) fn exit_if_process_has_ended() {
     if is_pool_thread() && posix().is_some_and(Posix::has_ended) {
-        with_current(Shared::exit);
+        with_current(|shared| shared.is_killed.set(true));
+        suspend();
     }
 }
 
@@ -258,7 +290,7 @@ pub(crate) fn on_pool_thread<R>(use_run: impl FnOnce(&Run<'_>) -> R) -> Option<R
         let run = unsafe { &*shared.run };
         // The report of a hang suspends the turn, so this call would reach the real machine.
         while run.watch.has_stopped.load(Ordering::SeqCst) {
-            shared.wait(POOL);
+            shared.futex(libc::FUTEX_WAIT, POOL);
         }
         use_run(run)
     })
@@ -269,11 +301,7 @@ pub(crate) fn on_pool_thread<R>(use_run: impl FnOnce(&Run<'_>) -> R) -> Option<R
 /// # Panics
 /// If this is no [`Thread`].
 pub fn suspend() {
-    let switch = |shared: &Shared| {
-        shared.post(RUN);
-        shared.wait_for_resume();
-    };
-    with_current(switch).expect("only a thread of a pool suspends itself");
+    with_current(Shared::suspend).expect("only a thread of a pool suspends itself");
 }
 
 /// Calls `code` on the thread of the run, which has the simulation's thread-locals.
