@@ -13,3 +13,6 @@ pub mod node;
 pub mod system;
 pub mod trace;
 pub mod words;
+
+/// Whether this crate is optimised. Runs spend much of their time in it.
+pub const IS_OPTIMISED: bool = !matches!(env!("ELARA_OPT_LEVEL").as_bytes(), b"0");

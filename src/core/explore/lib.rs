@@ -24,6 +24,7 @@ pub mod losses;
 mod queue;
 pub mod records;
 pub mod seeds;
+mod slow_build;
 pub mod summary;
 pub mod sweep;
 pub mod shrink;

@@ -40,6 +40,7 @@ use crate::failure::{Failure, failure_scenario};
 use crate::queue::{QueuedRun, SeedQueue};
 use crate::seeds::{Seeds, Shard};
 use crate::shrink::ShrinkOptions;
+use crate::slow_build::timed;
 use crate::summary::{Stopped, SweepReport, UnknownReason};
 pub use crate::sweep::examples::Findings;
 use crate::sweep::examples::Sample;
@@ -206,7 +207,7 @@ pub fn search<'a>(
     let longest_cut = Mutex::new(None);
     let work = |position| {
         let queued = queue.run_at(position);
-        let finished = run_at(system, scenario, options, queued, stop, &longest_cut)?
+        let finished = timed(|| run_at(system, scenario, options, queued, stop, &longest_cut))?
             .filter(|finished| finished.run.fails() || !queue.is_quiet_run(position));
         if let Some(finished) = &finished
             && finished.run.fails()

@@ -11,6 +11,7 @@ use elara_run::{QUIET_SEED, not_tested, run_on};
 use elara_scenario::Scenario;
 
 use crate::failure_text::announcement;
+use crate::slow_build::timed;
 use crate::summary::SweepReport;
 use crate::sweep::{is_run_twice, needs_quiet_run};
 use crate::testing::{
@@ -58,7 +59,7 @@ pub fn check_case(
     }
 
     let options = &RunOptions::default();
-    let mut run = run_on(system, scenario, options).map_err(cannot_run)?;
+    let mut run = timed(|| run_on(system, scenario, options)).map_err(cannot_run)?;
     // The explanation of a failure repeats it anyway.
     if !run.fails() && (role == CaseRole::First || is_run_twice(run.seed)) {
         Repeater::new(system, scenario).repeat(&mut run, options).map_err(cannot_run)?;
