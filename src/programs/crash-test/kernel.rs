@@ -17,7 +17,7 @@ use elara_base::primitives::time::{Instant, LinearClock};
 use elara_base::words::{count_of, format_duration};
 use elara_process::assertions::{GREETING, SdkLine, SdkReader};
 pub(crate) use elara_process::inputs::InputWatch;
-use elara_process::last_words::RecentErrors;
+use elara_process::recent_errors::RecentErrors;
 use elara_process::{Kernel, KernelTurn, StartError, catch_host_error, command};
 use elara_simulation::world::disk::SimulatedDisk;
 
@@ -141,7 +141,7 @@ impl LoneMachine<'_> {
         kernel.write_input(input);
         kernel.close_input();
 
-        let mut last_words = RecentErrors::default();
+        let mut recent_errors = RecentErrors::default();
         let mut sdk = SdkReader::default();
         loop {
             let KernelTurn { output, errors, assertions, next_after, end, refused, .. } =
@@ -154,7 +154,7 @@ impl LoneMachine<'_> {
             }
 
             let now = self.effects.now;
-            last_words.add(
+            recent_errors.add(
                 LinearClock::default().local(now),
                 &String::from_utf8_lossy(&errors),
                 refused,
@@ -164,7 +164,7 @@ impl LoneMachine<'_> {
                 return if end.is_success() {
                     End::Succeeded
                 } else {
-                    End::Failed(last_words.explain(&end.to_string()))
+                    End::Failed(recent_errors.explain(&end.to_string()))
                 };
             }
 
@@ -172,7 +172,7 @@ impl LoneMachine<'_> {
             let wake = next_after.map(|after| now + after);
             let sync_end = self.syncs.front().map(|sync| sync.end);
             let Some(next) = wake.into_iter().chain(sync_end).min() else {
-                return End::Failed(last_words.explain("it waits or spins for ever"));
+                return End::Failed(recent_errors.explain("it waits or spins for ever"));
             };
 
             if next.since(start) > time_max {

@@ -1,7 +1,7 @@
 //! A running program with its kernel: the part that nodes, servers and clients have in common.
 //!
 //! The program runs in turns. Each call of `Kernel::take_turn` runs it a little further, and
-//! returns what it has written and sent meanwhile. Its *last words* are the recent errors that may
+//! returns what it has written and sent meanwhile. Its recent errors are kept, because they may
 //! explain its end.
 
 mod interventions;
@@ -27,10 +27,10 @@ use elara_tcp::orphan::{CarriesPacket, OrphanedConnection};
 
 use crate::assertions::{SdkLine, SdkReader};
 use crate::guest::interventions::Interventions;
-use crate::last_words::RecentErrors;
 use crate::lines::LineBuffer;
 use crate::program::output::Output;
 use crate::program::{ProgramMessage, Timer};
+use crate::recent_errors::RecentErrors;
 use crate::test_output::TestOutput;
 
 /// The context of every handler that runs a program.
@@ -54,7 +54,7 @@ pub(crate) struct Guest {
     /// Whether it has been asked to stop.
     pub is_stopping: bool,
     pub output: Output,
-    last_words: RecentErrors,
+    recent_errors: RecentErrors,
     pub output_lines: LineBuffer,
     error_lines: LineBuffer,
     sdk: SdkReader,
@@ -215,7 +215,7 @@ impl Guest {
             ctx.note(|| Note::from(Text::from("is refused ").quote(what)).kind(NoteKind::Routine));
         }
         self.output.add_errors(&errors);
-        self.last_words.add(ctx.now(), &errors, refused);
+        self.recent_errors.add(ctx.now(), &errors, refused);
 
         match next_after {
             Some(after) if end.is_none() => ctx.set_timer(Timer::Wake, after.max(DELAY_MIN)),
@@ -264,7 +264,7 @@ impl Guest {
         self.tests.add(line);
         let line = format!("{line}\n");
         self.output.add_errors(&line);
-        self.last_words.add(ctx.now(), &line, None);
+        self.recent_errors.add(ctx.now(), &line, None);
     }
 
     /// Whether the disk has failed a call of the running program, which has not recovered from
@@ -273,12 +273,12 @@ impl Guest {
         self.kernel.as_ref().is_some_and(Kernel::has_disk_error)
     }
 
-    /// Replaces the program's last words by `line`, which explains its end better.
+    /// Replaces the program's recent errors by `line`, which explains its end better.
     pub fn set_last_error(&mut self, line: &str, ctx: &GuestContext<'_>) {
-        self.last_words.replace(ctx.now(), line);
+        self.recent_errors.replace(ctx.now(), line);
     }
 
-    /// If the program has printed a failed test, makes that test its last words.
+    /// If the program has printed a failed test, replaces its recent errors by that test.
     pub fn blame_failed_test(&mut self, ctx: &GuestContext<'_>) {
         if let Some(failure) = self.tests.first_failure() {
             self.set_last_error(&failure, ctx);
@@ -286,15 +286,15 @@ impl Guest {
     }
 
     /// Drops the kernel of a program that has ended. Returns the end as a crash, with the program's
-    /// last words, and whether a disk error may have caused it. `host_names` are masked in the
+    /// recent errors, and whether a disk error may have caused it. `host_names` are masked in the
     /// crash's signature, so that one bug has the same signature on all nodes.
     pub fn finish(&mut self, end: &ProgramEnd, host_names: &[String]) -> (Incident, bool) {
         let kernel = self.kernel.take().expect("a program ends once");
         self.has_ended = true;
         self.crash_backtraces = kernel.thread_backtraces();
 
-        let text = self.last_words.explain(&end.to_string());
-        let signature = self.last_words.signature(&end.to_string(), host_names);
+        let text = self.recent_errors.explain(&end.to_string());
+        let signature = self.recent_errors.signature(&end.to_string(), host_names);
         (Incident::new(IncidentKind::Crash, text, signature), kernel.has_disk_error())
     }
 

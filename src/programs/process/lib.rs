@@ -10,7 +10,7 @@
 //!   [`topology`]: the cluster, as programs see it.
 //! - [`program`]: the node. It runs the program on the kernel of `elara-linux`. [`command`]: how it
 //!   is started.
-//!   [`last_words`]: why it has ended.
+//!   [`recent_errors`]: why it has ended.
 //! - [`remote_machine`]: a service's access to its machine. [`worker`]: the choice of its runtime.
 //! - [`servers`]: real servers, which speak their own protocols, with their set-up and their
 //!   clients. `guest`: the running program, in a node, a server or a client.
@@ -31,7 +31,7 @@ pub mod command;
 mod first_disks;
 mod guest;
 pub mod hosts;
-pub mod last_words;
+pub mod recent_errors;
 mod lines;
 pub mod names;
 pub mod operations;

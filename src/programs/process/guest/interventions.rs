@@ -16,8 +16,8 @@ use elara_linux::{Kernel, Launch, SideCommand, StallPoint};
 use regex_lite::Regex;
 
 use crate::guest::GuestContext;
-use crate::last_words::RecentErrors;
 use crate::lines::LineBuffer;
+use crate::recent_errors::RecentErrors;
 
 const COMMAND_LINE_CHARACTERS_MAX: usize = 100;
 /// A server that ends later than this after a fault has ended by itself.
@@ -53,7 +53,7 @@ struct Execution {
     command: SideCommand,
     lines: LineBuffer,
     /// `None` once its end is reported.
-    last_words: Option<RecentErrors>,
+    recent_errors: Option<RecentErrors>,
 }
 
 impl Interventions {
@@ -156,9 +156,11 @@ impl Interventions {
                     }
                 };
 
-                let last_words = Some(RecentErrors::default());
-                self.commands
-                    .insert(fault, Execution { command, lines: LineBuffer::default(), last_words });
+                let recent_errors = Some(RecentErrors::default());
+                self.commands.insert(
+                    fault,
+                    Execution { command, lines: LineBuffer::default(), recent_errors },
+                );
                 self.last_interference = Some(ctx.now());
                 None
             }
@@ -187,8 +189,8 @@ impl Interventions {
     /// Kills the command of a fault if it is still running.
     fn give_up(&mut self, fault: u32, kernel: &mut Kernel) -> Option<InterventionResult> {
         let execution = self.commands.get_mut(&fault)?;
-        // It has no last words if its end is already reported.
-        execution.last_words.take()?;
+        // Its end may already be reported.
+        execution.recent_errors.take()?;
         kernel.kill_command(&execution.command);
         Some(InterventionResult::Executed(CommandEnd::GivenUp))
     }
@@ -210,23 +212,23 @@ impl Interventions {
     /// Logs the output of the faults' commands, and reports their ends. That output is not the
     /// server's log, so it is not searched for roles or bugs.
     pub fn after_turn(&mut self, ctx: &mut GuestContext<'_>) {
-        for (&fault, Execution { command, lines, last_words }) in &mut self.commands {
+        for (&fault, Execution { command, lines, recent_errors }) in &mut self.commands {
             let output = command.take_output();
             let result = command.result();
             for line in lines.add(&output, result.is_some()) {
                 ctx.log(&line);
             }
 
-            let Some(words) = last_words else { continue };
+            let Some(errors) = recent_errors else { continue };
             // A command that still runs may kill the server at any time.
             self.last_interference = Some(ctx.now());
-            words.add(ctx.now(), &String::from_utf8_lossy(&output), None);
+            errors.add(ctx.now(), &String::from_utf8_lossy(&output), None);
             let end = match result {
                 None => continue,
                 Some(Ok(())) => CommandEnd::Succeeded,
-                Some(Err(clause)) => CommandEnd::Failed(interned(&words.explain(&clause))),
+                Some(Err(clause)) => CommandEnd::Failed(interned(&errors.explain(&clause))),
             };
-            *last_words = None;
+            *recent_errors = None;
             ctx.machine().report_intervention(fault, InterventionResult::Executed(end));
         }
 

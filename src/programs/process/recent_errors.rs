@@ -31,8 +31,8 @@ impl RecentErrors {
     /// Adds a turn that ends `now`: its standard error, and the request that the kernel has refused
     /// in it, if any. Forgets those that are older than `AGE_MAX`.
     pub fn add(&mut self, now: LocalTime, errors: &str, refused: Option<String>) {
-        for words in [&mut self.errors, &mut self.refused] {
-            words.take_if(|(at, _)| *at + AGE_MAX < now);
+        for latest in [&mut self.errors, &mut self.refused] {
+            latest.take_if(|(at, _)| *at + AGE_MAX < now);
         }
 
         if !errors.is_empty() {
