@@ -200,6 +200,24 @@ pub const GLOSSARY: &[(&str, &str, &[&str])] = &[
         &["variations"],
     ),
     (
+        "signature",
+        "What distinguishes the bugs that one checker finds, such as the location of a panic, or a \
+         program's exit status and error. Sweeps and `replay` tell failures apart by it.",
+        &["signatures"],
+    ),
+    (
+        "not-fixed",
+        "The verdict on a record if its run or a variation still fails with the recorded checker \
+         and signature.",
+        &[],
+    ),
+    (
+        "another-failure",
+        "The verdict on a record if its run or a variation fails, but with another checker or \
+         signature. It may be a second bug, or another symptom of the recorded one.",
+        &[],
+    ),
+    (
         "workload",
         "The operations that clients perform. Its level is the consistency model that their \
          results must satisfy.",

@@ -49,6 +49,8 @@ fn commands_accept_common_synonyms() {
     }
 
     assert!(out(&elara(&["explain", "split", "brain"])).starts_with("majority-quorum (pattern)\n"));
+    assert!(out(&elara(&["explain", "Another failure"])).contains("or signature"));
+    assert!(out(&elara(&["explain", "signature"])).starts_with("signature (word in reports)\n"));
     refused(&elara(&["explain", "fencing-tokne"]), "did you mean `fencing-token`?");
     assert_eq!(out(&elara(&["list", "nemeses"])), out(&elara(&["list", "faults"])));
 
