@@ -7,6 +7,9 @@ use support::stderr;
 const RUN: &str = "run calm.json -q --set duration=100ms --set faults=[]";
 const SWEEP: &str = "sweep calm.json -q --seeds 1 --set duration=100ms --set faults=[]";
 const SHRINK: &str = "shrink split.json -q --runs 1 --jobs 1 --set workload.think=400ms";
+/// This system's disks have a few dozen states by then, and those of raft-kv thousands.
+const CRASH_TEST: &str = "crash-test calm.json --until 1ms --set system.kind=quorum-kv \
+                          --set duration=100ms --set faults=[]";
 const RECORD: &str = "split-seed-1-without-majority-quorum";
 
 /// A folder that also has a history.
@@ -126,13 +129,14 @@ fn each_output_replaces_an_earlier_one_and_an_empty_file() {
         "merge out.json --out merged.json --report run.html".into(),
         "check h.jsonl --model register --report check.json".into(),
         "compare drawn.json --seed 1 --seed 2 --report compare.json".into(),
-        "crash-test drawn.json --until 1ms --out out.json --report crash.json".into(),
-        "crash-test drawn.json --until 1ms --report crash.html".into(),
+        format!("{CRASH_TEST} --out out.json --report crash.json"),
+        format!("{CRASH_TEST} --report crash.html"),
     ] {
         assert_done(&place, &command);
         assert_done(&place, &command);
     }
     assert!(place.read("run.html").starts_with("<!DOCTYPE html>"));
+    assert!(place.read("crash.html").contains("each state that was tried passed"));
 }
 
 #[test]
