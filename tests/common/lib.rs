@@ -156,6 +156,11 @@ pub fn parse_file(name: &str, bytes: &[u8], set: &[String]) -> Result<ScenarioFi
     ScenarioFile::parse(&descriptions(), name, bytes, set)
 }
 
+/// As [`parse_file`], without the annotations of the file.
+pub fn parse(name: &str, bytes: &[u8], set: &[String]) -> Result<Scenario, ScenarioError> {
+    Ok(parse_file(name, bytes, set)?.scenario)
+}
+
 /// A scenario of raft-kv that pauses the leader four times. It is long enough for tests of faults
 /// and of shrinking.
 pub fn paused_leader() -> Scenario {

@@ -64,7 +64,7 @@ fn run_raft(faults: &str, heal_scope: &str) -> RunReport {
             "workload": {{ "clients": [{{ "count": 2 }}], "think": "500ms" }},
             "faults": [{faults}] }}"#
     );
-    let scenario = Scenario::parse("pinned.json", json.as_bytes(), &[]);
+    let scenario = crate::parse("pinned.json", json.as_bytes(), &[]);
     super::run(&scenario.unwrap_or_else(|error| panic!("{error}")), 1, &[])
 }
 

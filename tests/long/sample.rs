@@ -31,7 +31,7 @@ pub fn saved_seed_first(saved: u64, last: u64) -> impl Iterator<Item = u64> {
 /// The shipped swarm of a system, with these values of `--set`.
 pub fn swarm(system: &str, set: &[String]) -> Result<Scenario, ScenarioError> {
     let file = format!("{}/scenarios/{system}/swarm.json", env!("CARGO_MANIFEST_DIR"));
-    Scenario::parse(&file, &std::fs::read(&file).unwrap(), set)
+    support::parse(&file, &std::fs::read(&file).unwrap(), set)
 }
 
 /// The arguments that name a run of that scenario.

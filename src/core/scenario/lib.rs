@@ -241,21 +241,6 @@ impl Scenario {
         }
     }
 
-    /// Reads a scenario of one of elara's systems from the bytes of a file, and applies the
-    /// overrides (`PATH=VALUE`). `file` is the name in error messages. The annotations of the file,
-    /// such as `expect`, are left out.
-    ///
-    /// # Errors
-    /// The first problem, with its location and the fix.
-    pub fn parse(file: &str, bytes: &[u8], overrides: &[String]) -> Result<Self, ScenarioError> {
-        let mut systems = Vec::new();
-        // The core's only use of the book. This function is public, and has no argument for it.
-        #[cfg(feature = "book")]
-        systems.extend(elara_systems::SYSTEMS.iter().map(|system| system.description.clone()));
-        systems.extend([SystemChoice::own().description]);
-        Ok(ScenarioFile::parse(&systems, file, bytes, overrides)?.scenario)
-    }
-
     /// The scenario with one field changed, in the syntax of `--set`: `network.loss=0.05`. This is
     /// like editing the file, so a swarm may still vary the value unless `fixed` lists it.
     ///

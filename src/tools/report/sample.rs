@@ -22,7 +22,7 @@ use elara_run::report::{
 };
 use elara_run::run_on;
 use elara_run::systems::System;
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::outcome::{FaultSpan, LeaderSpan, OperationCounts, RunPhase, TimelineStep};
 use elara_simulation::world::cluster::{Region, Topology};
 use elara_simulation::world::disk::DiskStatistics;
@@ -360,9 +360,16 @@ pub fn traced() -> RunReport {
       ],
       "duration": "4s"
     }"#;
-    let scenario = Scenario::parse("traced", scenario, &[]).expect("it is valid");
+    let scenario = parse("traced", scenario).scenario;
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     run_on(system_of(&scenario), &scenario, &options).expect("it can be run")
+}
+
+/// Reads a scenario file of one of the book's systems.
+pub fn parse(name: &str, bytes: &[u8]) -> ScenarioFile {
+    let systems: Vec<_> =
+        elara_systems::SYSTEMS.iter().map(|system| system.description.clone()).collect();
+    ScenarioFile::parse(&systems, name, bytes, &[]).expect("it is valid")
 }
 
 /// The book's system that a scenario names.

@@ -30,7 +30,7 @@ fn west_coast() -> &'static str {
 }
 
 fn scenario(text: &str) -> Scenario {
-    Scenario::parse("a benchmark", text.as_bytes(), &[]).expect("a sound scenario")
+    support::parse("a benchmark", text.as_bytes(), &[]).expect("a sound scenario")
 }
 
 fn run(scenario: &Scenario, seed: u64) -> RunReport {
@@ -58,7 +58,7 @@ fn stretched(times: u64) -> Scenario {
         .into_iter()
         .chain([format!("watch.from={}s", 10 * times + 2), format!("watch.to={}s", 70 * times)]);
     let changes: Vec<String> = times.collect();
-    Scenario::parse("a benchmark", west_coast().as_bytes(), &changes).expect("a sound scenario")
+    support::parse("a benchmark", west_coast().as_bytes(), &changes).expect("a sound scenario")
 }
 
 /// The run that fails, as the command line makes it if it does not expect a failure: once for the

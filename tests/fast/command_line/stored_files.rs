@@ -5,7 +5,6 @@
 
 use std::fs;
 
-use elara::prelude::Scenario;
 use serde_json::{Value, json};
 use support::folder::TestFolder;
 use support::program::out;
@@ -51,7 +50,7 @@ fn assert_contains(new: &Value, old: &Value, path: &str) {
 
 fn assert_keeps_settings(release: &str, folder: &TestFolder, file: &str) {
     let name = format!("{release}/{file}");
-    let scenario = Scenario::parse(&name, folder.read(file).as_bytes(), &[]);
+    let scenario = support::parse(&name, folder.read(file).as_bytes(), &[]);
     let written: Value =
         scenario.unwrap_or_else(|error| panic!("{error}")).to_json().parse().unwrap();
 

@@ -37,7 +37,7 @@ const SNAPSHOT_AFTER_EACH_ENTRY: &str = r#"{
 /// The runs with and without the write-ahead log.
 fn runs() -> (Scenario, [RunReport; 2]) {
     let scenario =
-        Scenario::parse("test", SNAPSHOT_AFTER_EACH_ENTRY.as_bytes(), &[]).expect("it is right");
+        support::parse("test", SNAPSHOT_AFTER_EACH_ENTRY.as_bytes(), &[]).expect("it is right");
     let runs = [Vec::new(), vec!["write-ahead-log".to_owned()]].map(|without| {
         let options = RunOptions { without, keep_events: true, ..RunOptions::default() };
         support::book::run(&scenario, &options).expect("it runs")
@@ -142,7 +142,7 @@ fn a_vote_that_was_synced_is_not_blamed() {
         "checks": { "only": ["binding-votes"] },
         "faults": [{ "at": "100ms", "power-failure": "n1", "restart": "10ms" }] }"#;
 
-    let scenario = Scenario::parse("forgetful", text.as_bytes(), &[]).expect("it is right");
+    let scenario = support::parse("forgetful", text.as_bytes(), &[]).expect("it is right");
     let options = RunOptions { keep_events: true, ..RunOptions::default() };
     let run = run_on(&opaque("own", |_| Forgetful), &scenario, &options).expect("it runs");
 
@@ -168,7 +168,7 @@ fn each_outage_of_a_power_failure_that_repeats_is_a_step() {
             "again": 1.0, "again-within": "3s" }],
         "duration": "10s", "checks": { "only": ["linearizability"] } }"#;
 
-    let scenario = Scenario::parse("again", json.as_bytes(), &[]).expect("it is valid");
+    let scenario = support::parse("again", json.as_bytes(), &[]).expect("it is valid");
     let without = vec!["write-ahead-log".to_owned()];
     let options = RunOptions { without, keep_events: true, ..RunOptions::default() };
     let run = first_failure(|seed| {

@@ -7,7 +7,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use elara::prelude::*;
 use elara_base::system::{Description, NodeKind};
 use elara_base::words::with_thousands_separators;
 use elara_checkers::Property;
@@ -210,7 +209,7 @@ fn every_scenario_snippet_parses() {
             let has = |key: &str| members.contains_key(key);
             if has("elara") && has("system") {
                 let bytes = piece.to_string().into_bytes();
-                Scenario::parse("block", &bytes, &[]).unwrap_or_else(|error| panic!("{error}"));
+                support::parse("block", &bytes, &[]).unwrap_or_else(|error| panic!("{error}"));
                 count += 1;
                 continue;
             } else if support::FAULTS_OF_SERVERS.into_iter().any(has) {

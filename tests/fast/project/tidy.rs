@@ -145,14 +145,7 @@ fn the_core_depends_on_no_other_folder() {
         let others = keys.filter(|key| key.starts_with("elara") && !is_in_core(key));
         leaving.extend(others.map(|other| format!("{name} -> {other}")));
     }
-    // The public `Scenario::parse` reads scenarios of the book's systems.
-    assert_eq!(leaving, ["scenario -> elara-systems"]);
-
-    let uses = |(path, text): &(PathBuf, String)| {
-        let is_core = is_in(path, "core");
-        code_lines(text).filter(|(_, line)| is_core && line.contains("elara_systems")).count()
-    };
-    assert_eq!(product().iter().map(uses).sum::<usize>(), 1, "pass the systems as an argument");
+    assert_no_problems(&leaving);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use support::folder::TestFolder;
 use support::program::SMALL;
 
 fn parse(changes: &[String]) -> Result<Scenario, String> {
-    Scenario::parse("s.json", SMALL.as_bytes(), changes).map_err(|error| error.to_string())
+    support::parse("s.json", SMALL.as_bytes(), changes).map_err(|error| error.to_string())
 }
 
 #[test]

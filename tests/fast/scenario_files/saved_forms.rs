@@ -4,7 +4,7 @@ use elara_scenario::Scenario;
 use support::folder::SPLIT;
 
 fn parse(text: &str) -> Result<Scenario, String> {
-    Scenario::parse("s.json", text.as_bytes(), &[]).map_err(|error| error.to_string())
+    support::parse("s.json", text.as_bytes(), &[]).map_err(|error| error.to_string())
 }
 
 #[test]

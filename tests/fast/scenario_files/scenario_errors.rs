@@ -1,7 +1,6 @@
 //! The exact errors of wrong scenarios, each with its position, path, problem and fix. No input
 //! makes the parser panic.
 
-use elara_scenario::Scenario;
 use expect_test::expect_file;
 use proptest::prelude::*;
 
@@ -32,7 +31,7 @@ const BASE: &str = concat!(
 
 fn error_of(bytes: &[u8], overrides: &[&str]) -> String {
     let overrides: Vec<String> = overrides.iter().map(|text| (*text).to_owned()).collect();
-    match Scenario::parse("s.json", bytes, &overrides) {
+    match support::parse("s.json", bytes, &overrides) {
         Ok(scenario) => format!("nothing is wrong with {}", scenario.name),
         Err(error) => error.to_string(),
     }
@@ -141,7 +140,7 @@ fn a_count_that_does_not_fit_32_bits_is_refused() {
 #[test]
 fn an_error_shows_the_line_it_is_about() {
     let text = BASE.replace("\"heal\"", "\"hael\"");
-    let error = Scenario::parse("s.json", text.as_bytes(), &[]).expect_err("it is wrong");
+    let error = support::parse("s.json", text.as_bytes(), &[]).expect_err("it is wrong");
 
     let excerpt = error.excerpt.expect("it is about a line");
     assert_eq!(excerpt.line, r#"    { "at": "30s", "hael": "all" }"#);

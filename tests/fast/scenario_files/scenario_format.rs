@@ -132,7 +132,7 @@ fn with_changes(changes: &[&str]) -> Result<Scenario, String> {
         br#"{ "elara": 1, "name": "s", "system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 },
         "roles": { "A": { "is": "leader" } }, "duration": "2s" }"#;
     let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
-    Scenario::parse("s", text, &changes).map_err(|error| error.to_string())
+    support::parse("s", text, &changes).map_err(|error| error.to_string())
 }
 
 #[test]

@@ -162,7 +162,7 @@ const INVALID_EDITS: &[InvalidEdit] = &[
 #[test]
 fn only_valid_scenarios_are_read_back_unchanged() {
     let read =
-        |scenario: &Scenario| Scenario::parse("drawn.json", scenario.to_json().as_bytes(), &[]);
+        |scenario: &Scenario| support::parse("drawn.json", scenario.to_json().as_bytes(), &[]);
 
     let seeds = effort::seeds(INVALID_EDITS.len() as u64, 1_000);
     for (seed, (expected, make_invalid)) in seeds.zip(INVALID_EDITS.iter().cycle()) {

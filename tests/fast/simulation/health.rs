@@ -6,7 +6,6 @@ use std::process::Command;
 use elara_base::primitives::time::Instant;
 use elara_explanation::faults::describe;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_scenario::Scenario;
 
 /// Runs `west-coast-partition` with slower clients and a partition from 3 s to 21 s. Returns the
 /// exit code and the report.
@@ -77,7 +76,7 @@ fn a_disk_is_repaired_between_the_cuts_of_a_flapping_partition() {
                     {{ "at": "2s", "wipe": "n1", "restart": "100ms" }},
                     {{ "at": "55s", "wipe": "n2", "restart": "100ms" }}] }}"#
         );
-        let scenario = Scenario::parse("repair", json.as_bytes(), &[]);
+        let scenario = support::parse("repair", json.as_bytes(), &[]);
         support::run(&scenario.unwrap_or_else(|error| panic!("{error}")), 1, &[]).verdict
     };
 
@@ -92,7 +91,7 @@ fn run(faults: &str) -> RunReport {
             "workload": {{ "clients": [{{ "count": 1 }}], "think": "300ms" }},
             "duration": "5s", "faults": [{faults}] }}"#
     );
-    let scenario = Scenario::parse("faults", json.as_bytes(), &[]);
+    let scenario = support::parse("faults", json.as_bytes(), &[]);
     support::run(&scenario.unwrap_or_else(|error| panic!("{error}")), 1, &[])
 }
 

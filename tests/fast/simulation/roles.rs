@@ -26,7 +26,7 @@ fn scenario(changes: &[&str]) -> Result<Scenario, ScenarioError> {
         ],
     });
     let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
-    Scenario::parse("roles.json", file.to_string().as_bytes(), &changes)
+    support::parse("roles.json", file.to_string().as_bytes(), &changes)
 }
 
 fn run(change: &str) -> RunReport {

@@ -26,7 +26,7 @@ fn scenario(nodes: u32, faults: &Json) -> Scenario {
         "elara": 1, "name": "targets", "system": { "kind": "own" },
         "cluster": { "nodes": nodes }, "faults": faults, "duration": "1s",
     });
-    Scenario::parse("targets.json", text.to_string().as_bytes(), &[]).unwrap()
+    support::parse("targets.json", text.to_string().as_bytes(), &[]).unwrap()
 }
 
 /// For each of 12 runs of three nodes, the nodes that the last fault affected.

@@ -21,7 +21,7 @@ fn parse(system: &str, set: &[&str]) -> Result<Scenario, ScenarioError> {
             "duration": "1s" }}"#
     );
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    Scenario::parse("correct.json", text.as_bytes(), &set)
+    support::parse("correct.json", text.as_bytes(), &set)
 }
 
 /// The warnings before a run, and the run.

@@ -12,7 +12,6 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::LocalTime;
 use elara_checkers::{CheckerOptions, Verdict};
 use elara_run::report::RunVerdict;
-use elara_scenario::Scenario;
 use elara_scenario::checkers::entry;
 use elara_simulation::world::fault::{ConcreteFault, Target};
 use support::builder::SimulationBuilder;
@@ -34,7 +33,7 @@ const MANY_LEADERS: &str = r#"{ "elara": 1, "name": "many-leaders", "system": { 
 #[test]
 fn a_change_of_leaders_only_delays_the_answer() {
     let scenario =
-        Scenario::parse("many-leaders", MANY_LEADERS.as_bytes(), &[]).expect("it is sound");
+        support::parse("many-leaders", MANY_LEADERS.as_bytes(), &[]).expect("it is sound");
     for seed in [128, 212, 303] {
         let report = support::run(&scenario, seed, &[]);
         assert_eq!(report.verdict, RunVerdict::Ok, "{report}");

@@ -186,7 +186,7 @@ fn final_reads_continue_as_long_as_they_make_progress() {
     let text = r#"{ "elara": 1, "name": "slow", "cluster": { "nodes": 1 }, "duration": "5s",
         "system": { "kind": "raft-kv" },
         "workload": { "keys": 60, "think": "1s", "clients": [{ "count": 1 }] } }"#;
-    let scenario = Scenario::parse("slow", text.as_bytes(), &[]).expect("it is right");
+    let scenario = support::parse("slow", text.as_bytes(), &[]).expect("it is right");
     let run = support::book::run(&scenario, &RunOptions::default()).expect("it runs");
     assert_eq!(run.verdict, RunVerdict::Ok, "{:?}", run.unknown_because);
 }

@@ -16,7 +16,6 @@ use elara_report::animation::Animation;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_scenario::Scenario;
 use elara_scenario::expectations::Expectation;
 use support::book::run;
 
@@ -370,7 +369,7 @@ fn a_passing_run_has_no_red_though_two_nodes_own_a_key() {
         .iter()
         .find(|(name, _)| *name == "without/emergent-leader")
         .expect("it is shipped");
-    let scenario = Scenario::parse("paused", text.as_bytes(), &changes).expect("it is valid");
+    let scenario = support::parse("paused", text.as_bytes(), &changes).expect("it is valid");
 
     let run =
         run(&scenario, &RunOptions { keep_trace: true, ..RunOptions::default() }).expect("it runs");

@@ -76,7 +76,7 @@ fn a_view_change_is_shown_with_the_log_that_it_keeps() {
         "network": { "delay": "5ms" }, "calm": "0s", "duration": "1s",
         "checks": { "only": ["leader-completeness"] },
         "faults": [{ "at": "0s", "link": { "from": "n3", "to": "n1", "delay": "20ms" } }] }"#;
-    let scenario = Scenario::parse("views", text.as_bytes(), &[]).expect("it is right");
+    let scenario = support::parse("views", text.as_bytes(), &[]).expect("it is right");
     let system = opaque("own", |_| LongestLogWins { has_won: false });
 
     let run = elara_run::run_on(&system, &scenario, &traced(&[])).expect("it runs");
@@ -98,7 +98,7 @@ fn harmless_faults_do_not_change_the_root_cause() {
         { "at": "11.6s", "disk": { "nodes": "e2", "slower": 2 }, "for": "100ms" }]"#;
     let changes = [faults, "duration=15s", "watch.to=13s"].map(str::to_owned);
     let text = include_bytes!("../../../scenarios/west-coast-partition.json");
-    let scenario = Scenario::parse("west", text, &changes).expect("it is right");
+    let scenario = support::parse("west", text, &changes).expect("it is right");
 
     let run = support::book::run(&scenario, &traced(&["majority-quorum"])).expect("it runs");
     let (explanation, text) = checked_explanation(&scenario, &run);

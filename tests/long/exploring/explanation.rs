@@ -287,7 +287,7 @@ fn a_stale_bounded_read_is_explained_by_the_staleness_bound() {
         "faults": [{ "at": "1s", "clock": { "nodes": "n3", "drift-ppm": -500000 } },
             { "at": "1.5s", "restart": "n1" }, { "at": "2s", "partition": [["n3"], ["n1", "n2"]] }],
         "checks": { "only": ["bounded-staleness"] } }"#;
-    let scenario = Scenario::parse("slow-clock", text.as_bytes(), &[]).expect("it is right");
+    let scenario = support::parse("slow-clock", text.as_bytes(), &[]).expect("it is right");
 
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let run = support::book::run(&scenario, &options).expect("it runs");
@@ -376,7 +376,7 @@ fn a_crash_between_two_changes_of_the_disk_is_explained_as_one() {
             { "client": 0, "at": "100ms", "do": "write", "key": 0, "value": 2 }] },
         "faults": [{ "at": "50ms", "upon": { "disk-operation": 4 }, "crash": "there",
             "restart": "10ms" }] }"#;
-    let scenario = Scenario::parse("remover", text.as_bytes(), &[]).expect("it is right");
+    let scenario = support::parse("remover", text.as_bytes(), &[]).expect("it is right");
 
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let run = run_on(&opaque("own", |_| Remover), &scenario, &options).expect("it runs");

@@ -19,7 +19,7 @@ fn failure(
     let file = format!("scenarios/{system}/swarm.json");
     let settings: Vec<String> = settings.iter().map(ToString::to_string).collect();
     let text = std::fs::read(&file).expect("it is shipped");
-    let scenario = Scenario::parse(&file, &text, &settings).expect("it is valid");
+    let scenario = support::parse(&file, &text, &settings).expect("it is valid");
 
     let seed = Some(seed);
     let without = vec![off.to_owned()];

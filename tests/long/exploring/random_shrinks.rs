@@ -37,7 +37,7 @@ fn is_same_until_the_limit(record: &Scenario, longer_recovery: &Scenario) -> boo
 
 /// The reason why a shrunk run is not a valid counterexample, if there is one.
 fn flaw(original: &Scenario, Shrunk { record, checker, .. }: &Shrunk) -> Option<&'static str> {
-    let record = Scenario::parse("record", record.to_json().as_bytes(), &[]).unwrap();
+    let record = support::parse("record", record.to_json().as_bytes(), &[]).unwrap();
     let longer_recovery = Scenario { recovery: 2 * original.recovery, ..record.clone() };
     let correct = Scenario { without: Vec::new(), ..record.clone() };
 
@@ -95,7 +95,7 @@ fn no_read_of_a_shrunk_run_returns_the_update_that_it_calls_lost() {
                     "at": "1.1s", "to": "n1", "do": "{function}", "key": 0,
                     "value": {value} }}] }} }}"#
         );
-        let scenario = Scenario::parse("split", text.as_bytes(), &[]).unwrap();
+        let scenario = support::parse("split", text.as_bytes(), &[]).unwrap();
         let shrunk = shrunk(&scenario, "durability", 2_000);
 
         let read = &shrunk.report.recording.history.last().unwrap().operation;

@@ -126,7 +126,7 @@ fn scenario(more: &str) -> Scenario {
             "network": {{ "delay": {{ "uniform": ["0.5ms", "2ms"] }} }}, "duration": "3s",
             {more} }}"#
     );
-    Scenario::parse("clocks.json", text.as_bytes(), &[]).unwrap_or_else(|error| panic!("{error}"))
+    support::parse("clocks.json", text.as_bytes(), &[]).unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn run<N: Node<Message: Hash>>(

@@ -235,7 +235,7 @@ fn with_faults(faults: &str, reads: u32) -> Scenario {
         "workload.timeout=3s".into(),
         "coverage=[]".into(),
     ];
-    Scenario::parse(&file, &bytes, &set).unwrap_or_else(|error| panic!("{error}"))
+    support::parse(&file, &bytes, &set).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// A data node is cut off from most of the core.

@@ -6,7 +6,6 @@
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_scenario::Scenario;
 use elara_systems::partition_log::description::{description, settings};
 use elara_systems::partition_log::{PartitionLog, Parts, Settings};
 use support::Mutants;
@@ -98,7 +97,7 @@ const LOSSY: &[&str] = &["nemesis=[]", "network.loss=0.05"];
 
 fn run(mistake: Mistake, set: &[&str], seed: u64) -> RunReport {
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    let scenario = Scenario::parse("mutants", SCENARIO.as_bytes(), &set);
+    let scenario = support::parse("mutants", SCENARIO.as_bytes(), &set);
     let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
     let system = Described::new(description(), move |_, config| {
         PartitionLog::new(Settings { parts: parts(mistake), ..settings(config) })

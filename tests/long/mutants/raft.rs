@@ -16,7 +16,6 @@ use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
-use elara_scenario::Scenario;
 use support::Mutants;
 use support::clusters::opaque;
 
@@ -411,7 +410,7 @@ const POWER_FAILURES: &[&str] = &[
 
 fn run(mistake: Mistake, set: &[&str], seed: u64) -> RunReport {
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    let scenario = Scenario::parse("plain-raft", SCENARIO.as_bytes(), &set);
+    let scenario = support::parse("plain-raft", SCENARIO.as_bytes(), &set);
     let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
     run_on(&opaque("own", move |_| RaftNode::new(mistake)), &scenario, &options)

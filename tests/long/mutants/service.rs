@@ -320,7 +320,7 @@ fn changed(name: &str, set: &[&str]) -> Scenario {
     let file = format!("{}/scenarios/patterns/{name}.json", env!("CARGO_MANIFEST_DIR"));
     let bytes = std::fs::read(&file).expect("a shipped scenario");
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    Scenario::parse(&file, &bytes, &set).unwrap_or_else(|error| panic!("{error}"))
+    support::parse(&file, &bytes, &set).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Clients increment counters and retry early, replies are lost, and all nodes restart each second.

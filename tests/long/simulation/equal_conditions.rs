@@ -7,7 +7,6 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::LinkSet;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_scenario::Scenario;
 use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
@@ -87,7 +86,7 @@ fn outages(schedule: Schedule, kind: &str) -> Vec<Vec<Value>> {
 fn run(setting: &Value, faults: &[Value], seed: u64) -> RunReport {
     let mut json = setting.clone();
     json["faults"] = faults.into();
-    let scenario = Scenario::parse("coasts", json.to_string().as_bytes(), &[]);
+    let scenario = support::parse("coasts", json.to_string().as_bytes(), &[]);
     support::run(&scenario.unwrap_or_else(|error| panic!("{error}")), seed, &[])
 }
 

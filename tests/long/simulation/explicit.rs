@@ -61,7 +61,7 @@ fn a_script_of_the_drawn_operations_gives_the_same_run() {
             let drawn = traced(&scenario, seed);
             let scripted = scripted(&scenario, &drawn);
             let text = scripted.to_json();
-            let read = Scenario::parse("script.json", text.as_bytes(), &[]);
+            let read = support::parse("script.json", text.as_bytes(), &[]);
             let mut read = read.unwrap_or_else(|error| panic!("{error}"));
             assert_eq!(read, scripted, "{file} seed {seed}: the script is written as it is");
 
@@ -171,7 +171,7 @@ fn the_seed_decides_about_messages_that_the_scenario_does_not_name() {
     explicit.network.fates = fates;
 
     let text = explicit.to_json();
-    let read = Scenario::parse("explicit.json", text.as_bytes(), &[]);
+    let read = support::parse("explicit.json", text.as_bytes(), &[]);
     let read = read.unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(read, explicit);
 
@@ -231,7 +231,7 @@ fn a_schedule_of_the_resolved_faults_of_a_report_gives_the_same_run() {
         { "at": "5s", "crash": "majority", "restart": { "uniform": ["1ms", "500ms"] } }
     ]"#;
     let text = scenario.to_json();
-    scenario = Scenario::parse("roles", text.as_bytes(), &["duration=6s".into(), faults.into()])
+    scenario = support::parse("roles", text.as_bytes(), &["duration=6s".into(), faults.into()])
         .unwrap_or_else(|error| panic!("{error}"));
 
     let run = |scenario: &Scenario, seed| support::run(scenario, seed, &[]);
@@ -250,7 +250,7 @@ fn a_schedule_of_the_resolved_faults_of_a_report_gives_the_same_run() {
         }
 
         let text = explicit.to_json();
-        let read = Scenario::parse("explicit.json", text.as_bytes(), &[]);
+        let read = support::parse("explicit.json", text.as_bytes(), &[]);
         let read = read.unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(run(&read, seed).digest, drawn.digest, "seed {seed}");
     }

@@ -41,7 +41,7 @@ fn with_pauses_and_crashes() -> Scenario {
 /// Writes a scenario as JSON, and parses it again.
 pub fn reread(scenario: &Scenario) -> Scenario {
     let text = scenario.to_json();
-    Scenario::parse("written", text.as_bytes(), &[]).unwrap_or_else(|error| panic!("{error}"))
+    support::parse("written", text.as_bytes(), &[]).unwrap_or_else(|error| panic!("{error}"))
 }
 
 #[test]
@@ -285,7 +285,7 @@ fn nodes_that_stay_cut_off_in_the_recovery_phase_need_not_be_trusted() {
       "faults": [{ "at": "3s", "partition": { "isolate": "n2" } }],
       "duration": "10s", "recovery-heals": "majority"
     }"#;
-    let scenario = Scenario::parse("alone", text, &[]).expect("it is valid");
+    let scenario = support::parse("alone", text, &[]).expect("it is valid");
 
     let mut left_out = 0;
     for seed in 1..=16 {

@@ -63,7 +63,7 @@ fn no_consistency_level_blames_a_system_whose_disks_lied() {
     let mut runs_with_loss = 0;
     for (level, seed) in levels.into_iter().flat_map(|level| (1..=5).map(move |seed| (level, seed)))
     {
-        let mut scenario = Scenario::parse("lying", LYING.as_bytes(), &[]).expect("it is valid");
+        let mut scenario = support::parse("lying", LYING.as_bytes(), &[]).expect("it is valid");
         scenario.checks = Checks::Only(vec![level.to_owned()]);
         let report = support::run(&scenario, seed, &[]);
         assert_eq!(report.verdict, RunVerdict::Unknown, "{}", support::shown(level, &report));
@@ -76,7 +76,7 @@ fn no_consistency_level_blames_a_system_whose_disks_lied() {
 /// leader without the write.
 #[test]
 fn one_disk_that_lies_is_enough_to_lose_writes_but_proves_nothing() {
-    let mut scenario = Scenario::parse("one-lying-disk", ONE_LYING_DISK.as_bytes(), &[]).unwrap();
+    let mut scenario = support::parse("one-lying-disk", ONE_LYING_DISK.as_bytes(), &[]).unwrap();
     let report = support::run(&scenario, 1, &[]);
     let shown = support::shown("one-lying-disk", &report);
     assert_eq!(report.verdict, RunVerdict::Unknown, "{shown}");

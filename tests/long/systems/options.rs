@@ -23,7 +23,7 @@ fn scenario(system: &Description, set: &[&str]) -> Scenario {
         system.name
     );
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
-    Scenario::parse("defaults", text.as_bytes(), &set).unwrap_or_else(|error| panic!("{error}"))
+    support::parse("defaults", text.as_bytes(), &set).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// A value times `tenths / 10`; `None` if it is not a number.

@@ -6,7 +6,6 @@ use elara::book::descriptions;
 use elara_base::system::Ablation;
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
-use elara_scenario::Scenario;
 use support::judge;
 
 /// A violation must show within this many seeds.
@@ -59,8 +58,7 @@ fn problem(system: &str, ablation: &Ablation) -> Option<String> {
     let changes = [&kind, "coverage=[]", "ablations=[]"].into_iter().chain(changes.iter().copied());
     let changes: Vec<String> = changes.map(str::to_owned).collect();
     let text = std::fs::read(&file).expect("a shipped scenario");
-    let scenario =
-        Scenario::parse(&file, &text, &changes).unwrap_or_else(|error| panic!("{error}"));
+    let scenario = support::parse(&file, &text, &changes).unwrap_or_else(|error| panic!("{error}"));
 
     let mut runs = (1..=SEEDS_MAX).map(|seed| {
         let without = vec![ablation.name.to_owned()];

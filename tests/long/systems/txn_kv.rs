@@ -12,7 +12,7 @@ fn lists(set: &[&str]) -> Scenario {
     let common =
         [r#"workload.operations={"txn":1}"#, "workload.once=true", "ablations=[]", "coverage=[]"];
     let set: Vec<String> = common.iter().chain(set).map(ToString::to_string).collect();
-    Scenario::parse(file, &text, &set).unwrap_or_else(|error| panic!("{error}"))
+    support::parse(file, &text, &set).unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn report(scenario: &Scenario, seed: u64, without: &[&str]) -> RunReport {

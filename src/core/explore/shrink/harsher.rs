@@ -82,6 +82,9 @@ pub(super) fn limits(old: &Scenario, new: &Scenario) -> Vec<(&'static str, u64, 
 
 #[cfg(test)]
 mod tests {
+    use elara_scenario::ScenarioFile;
+    use elara_systems::SYSTEMS;
+
     use super::*;
 
     fn scenario(keys: &str) -> Scenario {
@@ -89,7 +92,8 @@ mod tests {
             r#"{{ "elara": 1, "name": "a", "cluster": {{ "nodes": 3 }},
             "duration": "9s", {keys} }}"#
         );
-        Scenario::parse("a", text.as_bytes(), &[]).unwrap()
+        let systems: Vec<_> = SYSTEMS.iter().map(|system| system.description.clone()).collect();
+        ScenarioFile::parse(&systems, "a", text.as_bytes(), &[]).unwrap().scenario
     }
 
     #[test]

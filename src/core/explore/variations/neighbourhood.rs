@@ -384,8 +384,9 @@ mod tests {
             "duration": "1s",
             "workload": { "clients": [{ "count": 1 }],
                 "script": [{ "client": 0, "at": "20ms", "do": "read", "key": 0 }] } }"#;
-        let record = ScenarioFile::from(Scenario::parse("a", json, &[]).unwrap());
         let system = SYSTEMS.iter().find(|system| system.description.name == "lsm-store").unwrap();
+        let systems = std::slice::from_ref(&system.description);
+        let record = ScenarioFile::parse(systems, "a", json, &[]).unwrap();
 
         let delays = Trials::scope(system, None, TrialBudget::until(&|| false), |trials| {
             let around = Neighbourhood::new(trials, &record, "linearizability");

@@ -11,7 +11,6 @@ use elara_explore::shrink::explained::explain;
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_run::run_on;
-use elara_scenario::{Scenario, ScenarioFile};
 
 use super::*;
 use crate::diagram::canvas::{overlap, width};
@@ -37,9 +36,7 @@ fn explained(name: &str) -> (RunReport, Explanation) {
     let file = format!("scenarios/without/{name}.json");
     let bytes = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..").join(&file))
         .expect("shipped");
-    let systems: Vec<_> =
-        elara_systems::SYSTEMS.iter().map(|one| one.description.clone()).collect();
-    let record = ScenarioFile::parse(&systems, &file, &bytes, &[]).expect("it is valid");
+    let record = sample::parse(&file, &bytes);
 
     let system = sample::system_of(&record.scenario);
     let checker = &record.annotations.failure.as_ref().expect("it records a failure").id.checker;
@@ -181,7 +178,7 @@ fn the_leaders_of_several_groups_are_distinguishable() {
         "think": "200ms" },
       "faults": [{ "at": "900ms", "partition": ["n1", ["n2", "n3"]], "for": "1ms" }]
     }"#;
-    let scenario = Scenario::parse("groups", scenario, &[]).expect("it is valid");
+    let scenario = sample::parse("groups", scenario).scenario;
     let run = run_on(
         sample::system_of(&scenario),
         &scenario,
