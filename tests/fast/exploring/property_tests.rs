@@ -1,9 +1,7 @@
 //! A property test derives its default scenario as seldom as it can, and each case is still the run
-//! that its seed gives alone. A failing case names its seed at once.
+//! that its seed gives alone.
 
-use std::process::{self, Command};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::{env, thread};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use elara::prelude::*;
 use elara::run::{RunOptions, run_on};
@@ -102,36 +100,4 @@ fn a_cluster_that_depends_on_another_argument_gets_its_own_scenario() {
         });
         result.unwrap();
     }
-}
-
-#[test]
-fn a_failing_case_names_its_seed_before_it_is_shrunk() {
-    // This is the process that the rest of this test starts. It ends with the first rerun.
-    if env::var_os("IS_FAILING_TEST").is_some() {
-        static HAS_FAILED: AtomicBool = AtomicBool::new(false);
-        let cluster = Cluster::of(1, |_| {
-            if HAS_FAILED.load(Ordering::Relaxed) {
-                // A node's own call would be reported.
-                _ = thread::scope(|scope| scope.spawn(|| process::exit(7)).join());
-            }
-            Beating(Duration::from_millis(50))
-        });
-        let cluster = cluster
-            .shares("HAS_FAILED")
-            .always("never", |_| HAS_FAILED.swap(true, Ordering::Relaxed));
-        _ = runner(1).run(&cases(), |case| case.check(&cluster).map(drop));
-        return;
-    }
-
-    let name = thread::current().name().unwrap().to_owned();
-    let mut test = Command::new(env::current_exe().unwrap());
-    let output = test.args([&name, "--exact"]).env("IS_FAILING_TEST", "1").output().unwrap();
-    let printed = support::stderr(&output);
-
-    assert_eq!(output.status.code(), Some(7), "{printed}");
-    let (seed, rest) =
-        printed.strip_prefix("notice: in own, seed ").unwrap().split_once(' ').unwrap();
-    let replay = format!("(never)\n  replay: ELARA_SEED={seed} ELARA_DIGEST=");
-    assert!(rest.starts_with("fails: ") && rest.contains(&replay), "{printed}");
-    assert!(rest.ends_with(&format!(" {name} -- --exact --include-ignored\n")), "{printed}");
 }

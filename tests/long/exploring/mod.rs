@@ -19,6 +19,7 @@ mod true_explanations;
 mod sweep;
 mod trials;
 mod animations;
+mod late_notice;
 mod lessons;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod stores;

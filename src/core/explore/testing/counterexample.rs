@@ -3,9 +3,10 @@
 
 #![allow(clippy::disallowed_types, reason = "shrinking may be limited by the wall clock")]
 
-use std::env;
 use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant as WallClock};
+use std::{env, thread};
 
 use elara_base::command_line::quoted;
 use elara_base::system::OptionKind;
@@ -28,6 +29,9 @@ use crate::this_test::{cargo_command, missing_options_notice};
 
 /// The signature of a failure that has ended the process. It counts as a panic.
 const FATAL: &str = "a hang or a crash of the process";
+
+/// A test names its failing seed when it has been shrinking for this long.
+const NOTICE_DELAY: Duration = Duration::from_secs(5);
 
 /// The work that a test may spend on shrinking its failure.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +60,9 @@ pub(super) fn report(
         format!("{SEED_VARIABLE}={seed} {DIGEST_VARIABLE}={} {}", run.digest, cargo_command());
     let may_shrink = budget.runs > 0 && Replay::chosen().is_none() && run.difference.is_none();
     let (mut lines, shrunk) = if may_shrink {
-        match shrink_within(system, scenario, &mut run, budget) {
+        let notice = announcement(&run);
+        let shrink = || shrink_within(system, scenario, &mut run, budget);
+        match with_late_notice(&scenario.name, &notice, shrink) {
             Ok(Counterexample { mut text, shrunk }) => {
                 if run.difference.is_none() && shrunk.as_ref().is_none_or(|shrunk| !shrunk.complete)
                 {
@@ -110,6 +116,20 @@ fn how_to_shrink_further(scenario: &Scenario, ShrinkBudget { runs, time }: Shrin
     )
 }
 
+/// Calls `shrink`, and prints the notice if that takes long: the message of the test is lost if the
+/// user ends it. A quick test that expects its failure prints nothing.
+fn with_late_notice<T>(scenario: &str, notice: &str, shrink: impl FnOnce() -> T) -> T {
+    thread::scope(|scope| {
+        let (_until_shrunk, end) = mpsc::channel::<()>();
+        scope.spawn(move || {
+            if end.recv_timeout(NOTICE_DELAY) == Err(RecvTimeoutError::Timeout) {
+                print_notice(scenario, notice);
+            }
+        });
+        shrink()
+    })
+}
+
 /// Shrinks a failing run within the budget, and explains it.
 fn shrink_within(
     system: &dyn System,
@@ -117,9 +137,6 @@ fn shrink_within(
     run: &mut RunReport,
     budget: ShrinkBudget,
 ) -> Result<Counterexample, RunError> {
-    // Shrinking may take a minute, and the message of the test is lost if the user ends it.
-    print_notice(&scenario.name, &announcement(run));
-
     let start = WallClock::now();
     let options = &ShrinkOptions {
         runs_max: budget.runs,
