@@ -88,10 +88,11 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo test --locked --no-fail-fast
         timeout-minutes: 35
-      - name: The slower tests of sockets, files and paths
+      - name: The slower tests of sockets, files, paths and tasks
         run: >
-          cargo test --locked --test long --
-          command_line::playground:: command_line::shipped:: exploring::losses::
+          cargo test --locked --test long --test async-long --
+          command_line::edited_outputs:: command_line::playground:: command_line::shipped::
+          exploring::losses:: cancellation:: races:: stores::
         timeout-minutes: 15
       - uses: actions/upload-artifact@v7
         if: failure()

@@ -17,6 +17,7 @@ pub mod crash_test;
 pub mod folder;
 pub mod judge;
 pub mod needs;
+pub mod outputs;
 pub mod pinned;
 pub mod playground;
 pub mod program;

@@ -11,6 +11,7 @@
 
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod backoff;
+mod cancellation;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod check;
 #[allow(dead_code, reason = "the fast tests use the rest")]
@@ -31,10 +32,14 @@ mod servers;
 mod socket_calls;
 #[cfg(target_os = "linux")]
 mod outages;
+mod races;
 mod shrinking;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod spinning;
 mod statements;
+mod stores;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod stuck_copies;
 mod stuck_services;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod traced;

@@ -5,15 +5,11 @@ mod browser;
 mod check_claims;
 mod check_cli;
 mod check_forms;
-mod check_generated;
 mod check_workloads;
 mod cli;
 mod compare;
 #[cfg(target_os = "linux")]
 mod crash_test;
-mod edited_outputs;
-#[cfg(target_os = "linux")]
-mod first_disks;
 mod killed_shrink;
 #[cfg(target_os = "linux")]
 mod maintenance;

@@ -1,8 +1,6 @@
 //! A command overwrites only its own earlier outputs.
 
-use support::folder::TestFolder;
-use support::program::out;
-use support::stderr;
+use support::outputs::{assert_done, assert_refused, folder};
 
 const RUN: &str = "run calm.json -q --set duration=100ms --set faults=[]";
 const SWEEP: &str = "sweep calm.json -q --seeds 1 --set duration=100ms --set faults=[]";
@@ -11,35 +9,6 @@ const SHRINK: &str = "shrink split.json -q --runs 1 --jobs 1 --set workload.thin
 const CRASH_TEST: &str = "crash-test calm.json --until 1ms --set system.kind=quorum-kv \
                           --set duration=100ms --set faults=[]";
 const RECORD: &str = "split-seed-1-without-majority-quorum";
-
-/// A folder that also has a history.
-pub fn folder() -> TestFolder {
-    let place = TestFolder::new();
-    place.write(
-        "h.jsonl",
-        "{\"process\":0,\"type\":\"invoke\",\"f\":\"write\",\"value\":1}\n\
-         {\"process\":0,\"type\":\"ok\",\"f\":\"write\",\"value\":1}\n",
-    );
-    place
-}
-
-/// Asserts that a command is refused, and that it neither prints a result nor changes a file.
-pub fn assert_refused(place: &TestFolder, command: &str, because: &str) {
-    let contents = || {
-        let read = |name: String| (std::fs::read(place.path(&name)).ok(), name);
-        place.files(".").into_iter().map(read).collect::<Vec<_>>()
-    };
-    let before = contents();
-    support::program::refused(&place.elara(command), because);
-    assert!(contents() == before, "{command}");
-}
-
-pub fn assert_done(place: &TestFolder, command: &str) -> String {
-    let output = place.elara(command);
-    assert_ne!(output.status.code(), Some(2), "{command}: {}", stderr(&output));
-    assert_ne!(output.status.code(), Some(101), "{command}: {}", stderr(&output));
-    out(&output)
-}
 
 #[test]
 fn an_output_does_not_replace_an_input() {

@@ -1,35 +1,11 @@
-//! The shipped scenarios and the reference fit the parser and the JSON Schema.
-//! `tests/long/scenario_files/` tries random scenarios and wrong keys.
+//! The reference fits the parser and the JSON Schema. `tests/long/scenario_files/` tries the
+//! shipped scenarios, random ones and wrong keys.
 
-use elara::book::SCENARIOS;
 use elara_base::primitives::file_system::FileSystem;
 use elara_base::system::{Description, NodeKind};
 use elara_scenario::{Scenario, ScenarioFile};
 use elara_simulation::world::cluster::Topology;
-use serde_json::{Value, json};
-use support::schema::{self, complaint, objects, parse, schema};
-
-#[test]
-fn every_shipped_scenario_parses_and_fits_the_schema_with_and_without_comments() {
-    for (name, text) in SCENARIOS {
-        let file = parse(text).unwrap_or_else(|error| panic!("{name}: {error}"));
-        assert!(!file.scenario.about.is_empty(), "{name} says what it is about");
-        assert_eq!(parse(&file.to_json()).as_ref(), Ok(&file), "{name}");
-
-        let mut value: Value = serde_json::from_str(text).expect("it is JSON");
-        assert_eq!(complaint(schema(), &value), None, "{name}");
-
-        let mut paths = Vec::new();
-        objects(&value, "", &mut paths);
-        for (index, path) in paths.iter().enumerate() {
-            let comments = [json!("why"), json!(["why", "and what for"]), json!([])];
-            let object = value.pointer_mut(path).expect("the path was found in it");
-            object["$comment"] = comments[index % comments.len()].clone();
-        }
-        assert_eq!(parse(&value.to_string()), Ok(file), "{name}");
-        assert_eq!(complaint(schema(), &value), None, "{name}");
-    }
-}
+use support::schema::{self, complaint, parse, schema};
 
 fn custom() -> Description {
     Description {

@@ -18,13 +18,3 @@ fn the_partition_is_ok_as_it_is_shipped() {
 fn the_power_failure_is_ok_as_it_is_shipped() {
     assert_ok_as_shipped(support::POWER_FAILURE);
 }
-
-#[test]
-fn without_a_majority_quorum_the_cut_loses_acknowledged_writes() {
-    let scenario = support::load("scenarios/west-coast-partition.json");
-    let report = support::run(&scenario, scenario.seed, &["majority-quorum".to_owned()]);
-    let violated: Vec<&str> = report.violations.iter().map(|found| &*found.checker).collect();
-    for checker in ["quiet-minority", "durability"] {
-        assert!(violated.contains(&checker), "{violated:?}");
-    }
-}

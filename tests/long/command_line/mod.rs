@@ -1,5 +1,6 @@
 //! The program from outside, where that takes many runs or a terminal.
 
+mod edited_outputs;
 mod explanations;
 mod metrics;
 mod passing;

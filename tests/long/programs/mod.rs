@@ -16,6 +16,7 @@ mod elsewhere;
 mod everyday;
 mod evidence;
 mod files;
+mod first_disks;
 mod host_errors;
 mod idioms;
 mod maelstrom;

@@ -47,3 +47,13 @@ fn after_a_total_power_failure_every_node_replays_its_log() {
     ];
     assert_ok_and_covers("scenarios/total-power-failure.json", &coverage_points);
 }
+
+#[test]
+fn without_a_majority_quorum_the_cut_loses_acknowledged_writes() {
+    let scenario = support::load("scenarios/west-coast-partition.json");
+    let report = support::run(&scenario, scenario.seed, &["majority-quorum".to_owned()]);
+    let violated: Vec<&str> = report.violations.iter().map(|found| &*found.checker).collect();
+    for checker in ["quiet-minority", "durability"] {
+        assert!(violated.contains(&checker), "{violated:?}");
+    }
+}

@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use support::folder::TestFolder;
+use support::outputs::{assert_done, assert_refused, folder};
 use support::program::out;
 use support::stderr;
-
-use super::output_files::{assert_done, assert_refused, folder};
 
 /// What an option does with its earlier output.
 #[derive(Clone, Copy, PartialEq, Eq)]
