@@ -1,41 +1,44 @@
-//! A map that evicts its oldest keys, which bounds the memory of checkers in long runs.
+//! A map whose old entries give way to summaries, so that checkers need little memory in long runs.
 //!
-//! Checkers may miss violations of evicted entries, but must not invent any: code that relies on
-//! the *absence* of a key must check [`Recent::has_evicted`] first.
+//! No verdict may depend on the length of a run. So a checker evicts an entry only if it keeps
+//! enough to judge later claims, and loses nothing but evidence. If it cannot, a claim that needs
+//! the evicted entry makes its verdict *unknown*. Small entries belong in a plain map.
 
 use std::collections::VecDeque;
 
 use elara_base::primitives::sorted::SortedMap;
 
-/// The maximum number of entries in a checker's map or queue. The unit tests of eviction have to
-/// fill one, so theirs are smaller.
+/// The number of entries that a checker's map or queue keeps in full. The unit tests of eviction
+/// have to fill one, so theirs are smaller.
 pub const CAPACITY: usize = if cfg!(test) { 1 << 12 } else { 1 << 16 };
 
-/// A map of the [`CAPACITY`] keys that were inserted last.
+/// A map that knows which entries are older than the last [`CAPACITY`].
 #[derive(Debug)]
 pub struct Recent<K, V> {
     items: SortedMap<K, V>,
     insertion_order: VecDeque<K>,
-    has_evicted: bool,
 }
 
 impl<K, V> Default for Recent<K, V> {
     fn default() -> Self {
-        Self { items: SortedMap::new(), insertion_order: VecDeque::new(), has_evicted: false }
+        Self { items: SortedMap::new(), insertion_order: VecDeque::new() }
     }
 }
 
 impl<K: Ord + Copy, V> Recent<K, V> {
+    /// Offers the oldest entry to `summarize` if the map is full. If that returns true, the entry
+    /// is evicted. Otherwise it stays for good.
+    pub fn make_room(&mut self, summarize: impl FnOnce(K, &V) -> bool) {
+        if self.insertion_order.len() >= CAPACITY
+            && let Some(oldest) = self.insertion_order.pop_front()
+            && summarize(oldest, &self.items[&oldest])
+        {
+            self.items.remove(&oldest);
+        }
+    }
+
     /// The value of a key, inserted if it is missing.
     pub fn or_insert_with(&mut self, key: K, value: impl FnOnce() -> V) -> &mut V {
-        if self.insertion_order.len() >= CAPACITY
-            && !self.items.contains_key(&key)
-            && let Some(oldest_key) = self.insertion_order.pop_front()
-        {
-            self.items.remove(&oldest_key);
-            self.has_evicted = true;
-        }
-
         self.items.entry(key).or_insert_with(|| {
             self.insertion_order.push_back(key);
             value()
@@ -55,6 +58,11 @@ impl<K: Ord + Copy, V> Recent<K, V> {
         self.items.get(key)
     }
 
+    /// Like [`get`](Self::get), to change the value.
+    pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        self.items.get_mut(key)
+    }
+
     /// All entries, in the order of the keys.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.items.iter()
@@ -65,12 +73,6 @@ impl<K: Ord + Copy, V> Recent<K, V> {
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
-
-    /// Whether any key has been evicted.
-    #[must_use]
-    pub const fn has_evicted(&self) -> bool {
-        self.has_evicted
-    }
 }
 
 #[cfg(test)]
@@ -78,19 +80,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_key_is_evicted_when_the_map_is_full() {
-        let mut recent = Recent::default();
-        assert!(recent.is_empty());
-        for key in 0..CAPACITY {
-            *recent.entry(key) = 1;
+    fn each_old_entry_is_offered_once_and_evicted_only_if_it_is_summarized() {
+        let mut recent: Recent<usize, ()> = Recent::default();
+        let mut offered = Vec::new();
+        for key in 0..CAPACITY + 3 {
+            recent.make_room(|old, ()| {
+                offered.push(old);
+                old != 1
+            });
+            recent.entry(key);
         }
 
-        *recent.entry(0) += 1;
-        assert_eq!((recent.get(&0), recent.has_evicted()), (Some(&2), false));
-
-        assert_eq!(*recent.or_insert_with(CAPACITY, || 7), 7);
-        assert_eq!((recent.get(&0), recent.get(&1), recent.has_evicted()), (None, Some(&1), true));
-        assert_eq!(recent.iter().next(), Some((&1, &1)));
-        assert_eq!(recent.iter().count(), CAPACITY);
+        assert_eq!(offered, [0, 1, 2]);
+        assert_eq!([0, 1, 2, 3].map(|key| recent.get(&key).is_some()), [false, true, false, true]);
+        assert_eq!(recent.iter().count(), CAPACITY + 1);
     }
 }

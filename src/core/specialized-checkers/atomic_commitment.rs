@@ -57,6 +57,15 @@ struct TwoPhaseTransaction {
 }
 
 impl TwoPhaseTransaction {
+    /// The decision, if no participant waits for it.
+    fn settled_decision(&self) -> Option<Decision> {
+        let is_waiting = |(participant, vote): (&u64, &CommitClaim<CommitVote>)| {
+            vote.value == CommitVote::Yes && !self.decisions.contains_key(participant)
+        };
+        let (_, first) = self.decisions.first_key_value()?;
+        (!self.votes.iter().any(is_waiting)).then_some(first.value)
+    }
+
     /// Adds the votes as evidence.
     fn add_votes(&self, id: u64, violation: Violation) -> Violation {
         self.votes.iter().fold(violation, |violation, (participant, vote)| {
@@ -84,6 +93,8 @@ impl TwoPhaseTransaction {
 #[derive(Debug, Default)]
 struct AtomicCommitment {
     transactions: Recent<u64, TwoPhaseTransaction>,
+    /// The decision on each transaction that was evicted.
+    old_decisions: SortedMap<u64, Decision>,
     has_decided: bool,
 }
 
@@ -95,6 +106,16 @@ impl AtomicCommitment {
         participant: u64,
         vote: CommitClaim<CommitVote>,
     ) -> Result<(), Violation> {
+        // All participants of an old commit have voted and decided.
+        if self.old_decisions.get(&id) == Some(&Decision::Commit) {
+            if vote.value != CommitVote::No {
+                return Ok(());
+            }
+            let voted = Agreement::Voted { transaction: id, participant, vote: vote.value };
+            let violation = Violation::new(vote.at, late_no_message(id, participant));
+            return Err(violation.because(Evidence::claimed(vote.at, vote.node, voted)));
+        }
+
         let transaction = self.transactions.entry(id);
         transaction.votes.insert(participant, vote);
         if vote.value != CommitVote::No {
@@ -104,11 +125,8 @@ impl AtomicCommitment {
         let commit =
             transaction.decisions.iter().find(|(_, claim)| claim.value == Decision::Commit);
         let Some((&decider, commit)) = commit else { return Ok(()) };
-        let message = format!(
-            "participant {participant} votes No on transaction {id:#018x}, which is committed"
-        );
-        let violation =
-            Violation::new(vote.at, message).because(decision_evidence(id, decider, commit));
+        let violation = Violation::new(vote.at, late_no_message(id, participant))
+            .because(decision_evidence(id, decider, commit));
         Err(transaction.add_votes(id, violation))
     }
 
@@ -121,6 +139,18 @@ impl AtomicCommitment {
         claim: CommitClaim<Decision>,
     ) -> Result<(), Violation> {
         self.has_decided = true;
+        match self.old_decisions.get(&id) {
+            Some(old) if *old != claim.value => {
+                let message =
+                    format!("transaction {id:#018x} is decided {old:?} and {:?}", claim.value);
+                let evidence = decision_evidence(id, decider, &claim);
+                return Err(Violation::new(claim.at, message).because(evidence));
+            }
+            Some(Decision::Commit) => return Ok(()),
+            // After an abort, a participant may still vote, and then has to decide.
+            Some(Decision::Abort) | None => {}
+        }
+
         let transaction = self.transactions.entry(id);
 
         // AC2: no node reverses its decision.
@@ -190,6 +220,10 @@ impl AtomicCommitment {
     }
 }
 
+fn late_no_message(id: u64, participant: u64) -> String {
+    format!("participant {participant} votes No on transaction {id:#018x}, which is committed")
+}
+
 fn decision_evidence(
     transaction: u64,
     participant: u64,
@@ -202,6 +236,12 @@ fn decision_evidence(
 impl BuiltInChecker for AtomicCommitment {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         let Some((node, &Claim::Agreement(claim))) = event.claim() else { return Ok(()) };
+        self.transactions.make_room(|id, transaction| {
+            let Some(decision) = transaction.settled_decision() else { return false };
+            self.old_decisions.insert(id, decision);
+            true
+        });
+
         let at = event.moment();
         match claim {
             Agreement::Began { transaction, participants } => {

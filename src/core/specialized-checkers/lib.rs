@@ -5,6 +5,8 @@
 
 pub mod atomic_commitment;
 pub mod delivery;
+#[cfg(test)]
+mod long_runs;
 pub mod membership;
 pub mod ownership;
 #[cfg(test)]

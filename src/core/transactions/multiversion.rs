@@ -5,7 +5,6 @@
 //! the transaction itself has written. If the client does not know the outcome or the timestamp of
 //! a write, the write may have any timestamp, so a read of its value is never a violation.
 
-use std::collections::VecDeque;
 use std::fmt;
 
 use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions};
@@ -15,7 +14,6 @@ use elara_base::primitives::time::Instant;
 
 use crate::txn::parse_operations;
 use crate::{MicroFunction, MicroOperation};
-use elara_checkers::recent::CAPACITY;
 use elara_checkers::{Evidence, Violation};
 
 /// A key, and the value read from it or written to it.
@@ -89,18 +87,16 @@ impl From<&StampedTransaction> for Evidence {
     }
 }
 
-/// The last [`CAPACITY`] transactions of a run.
+/// All transactions of a run, which the checkers of isolation keep too.
 #[derive(Debug, Default)]
 pub(super) struct MultiversionHistory {
     /// The time and the operation of each process's pending invocation.
     pending: SortedMap<u64, (Instant, Operation)>,
-    committed: VecDeque<StampedTransaction>,
+    committed: Vec<StampedTransaction>,
     /// The writes of unknown outcome or timestamp, which may have happened at any time.
     unknown_writes: SortedSet<KeyValuePair>,
-    /// The most recent writes of aborted transactions, each with the time of the abort.
-    aborted: VecDeque<(KeyValuePair, Instant)>,
-    /// The highest timestamp of an evicted transaction.
-    evicted_timestamp: u64,
+    /// The writes of aborted transactions, each with the time of the abort.
+    aborted: Vec<(KeyValuePair, Instant)>,
 }
 
 impl MultiversionHistory {
@@ -123,11 +119,10 @@ impl MultiversionHistory {
         let is_committed = history.phase == Phase::Ok;
         // The `version` of a commit is its timestamp, or 0 if the client got none.
         if history.phase == Phase::Info || (is_committed && history.version == 0) {
-            self.add_unknown(writes(&operation));
+            self.unknown_writes.extend(writes(&operation));
         }
         if history.phase == Phase::Fail {
             self.aborted.extend(writes(&operation).into_iter().map(|write| (write, history.at)));
-            self.aborted.drain(..self.aborted.len().saturating_sub(CAPACITY));
         }
         if !is_committed {
             return None;
@@ -135,27 +130,10 @@ impl MultiversionHistory {
 
         let &HistoryEvent { client, request, version: timestamp, at: ended, .. } = history;
         let accesses = Accesses::parse(&history.operation)?;
-        if self.committed.len() >= CAPACITY
-            && let Some(oldest) = self.committed.pop_front()
-        {
-            self.evicted_timestamp = self.evicted_timestamp.max(oldest.timestamp);
-        }
-
         let transaction =
             StampedTransaction { client, request, timestamp, invoked, ended, accesses };
-        self.committed.push_back(transaction);
-        self.committed.back()
-    }
-
-    /// Adds writes of unknown outcome or timestamp.
-    fn add_unknown(&mut self, writes: Vec<KeyValuePair>) {
-        self.unknown_writes.extend(writes);
-        if self.unknown_writes.len() > CAPACITY {
-            // Too little is known to check anything. No timestamp is above this one, so all reads
-            // are skipped from now on.
-            self.unknown_writes.clear();
-            self.evicted_timestamp = u64::MAX;
-        }
+        self.committed.push(transaction);
+        self.committed.last()
     }
 
     /// The first read that differs from the state at its transaction's timestamp, for the
@@ -177,9 +155,10 @@ impl MultiversionHistory {
             }
         }
 
-        let checked = self.committed.iter().filter(|transaction| {
-            transaction.timestamp > self.evicted_timestamp && is_selected(transaction)
-        });
+        let checked = self
+            .committed
+            .iter()
+            .filter(|transaction| transaction.timestamp > 0 && is_selected(transaction));
         for reader in checked {
             for access in &reader.accesses.reads {
                 let (key, value) = access;
@@ -195,12 +174,6 @@ impl MultiversionHistory {
                 let before = of_key.and_then(|of_key| of_key.range(..=snapshot).next_back());
                 let expected = before.map(|(_, version)| *version);
                 if expected.map_or(&Value::Nil, |(value, _)| value) == value {
-                    continue;
-                }
-
-                // An evicted transaction may have written a newer version than the expected one.
-                let expected_timestamp = expected.map_or(0, |(_, writer)| writer.timestamp);
-                if expected_timestamp < self.evicted_timestamp {
                     continue;
                 }
 
@@ -261,43 +234,7 @@ fn writes(operation: &Operation) -> Vec<KeyValuePair> {
 
 #[cfg(test)]
 mod tests {
-    use elara_base::trace::Fact;
-
-    use super::*;
     use crate::testing::{Script, assert_violation_at};
-
-    fn transactions_of(script: &Script) -> MultiversionHistory {
-        let mut transactions = MultiversionHistory::default();
-        for event in script.events() {
-            let Fact::History(history) = &event.fact else { continue };
-            transactions.observe(history);
-        }
-        transactions
-    }
-
-    #[test]
-    fn memory_is_bounded_over_many_transactions() {
-        let many = (1..=CAPACITY as u64 + 2).fold(Script::new(), |script, timestamp| {
-            script.transaction(1, &[("w", "x", 5)], timestamp)
-        });
-        let transactions = transactions_of(&many);
-        assert_eq!((transactions.committed.len(), transactions.evicted_timestamp), (CAPACITY, 2));
-        assert!(transactions.pending.is_empty());
-    }
-
-    #[test]
-    fn too_many_unknown_writes_end_all_checks() {
-        let unknown_writes = |count: usize| {
-            (0..count).fold(Script::new(), |script, value| {
-                script.invoke(1, Script::steps_of(&[("w", "x", value as i64)])).info(1)
-            })
-        };
-        let few = transactions_of(&unknown_writes(CAPACITY));
-        let many = transactions_of(&unknown_writes(CAPACITY + 1));
-
-        assert_eq!((few.unknown_writes.len(), few.evicted_timestamp), (CAPACITY, 0));
-        assert_eq!((many.unknown_writes.len(), many.evicted_timestamp), (0, u64::MAX));
-    }
 
     #[test]
     fn a_wrong_read_is_dated_at_the_end_of_the_writer_that_proves_it() {

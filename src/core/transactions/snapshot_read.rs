@@ -224,27 +224,13 @@ mod tests {
     }
 
     #[test]
-    fn forgotten_transactions_cause_no_violation() {
-        let many = (0..recent::CAPACITY as u64)
-            .fold(written(), |script, more| script.transaction(1, &[("w", "z", 1)], 100 + more));
-        let script = many.transaction(2, &[("r", "x", 5)], 15);
-        assert_ok(&check(&script.clone().transaction(2, &[("r", "x", 4)], 50)));
-        assert_ok(&check(&script.clone().transaction(2, &[("r", "x", 6)], 1 << 20)));
-
-        let fresh = script.transaction(2, &[("r", "z", 2)], 1 << 20);
-        assert_violation(&check(&fresh), "no known transaction wrote");
-    }
-
-    /// Two writes overlap, and the one with the later timestamp ends first, so it is forgotten
-    /// first.
-    #[test]
-    fn a_value_that_a_forgotten_transaction_has_overwritten_is_not_expected() {
-        let both = Script::new()
-            .invoke(3, Script::steps_of(&[("w", "x", 3)]))
-            .transaction(1, &[("w", "x", 4)], 30)
-            .answered(3, &[("w", "x", 3)], 20);
-        let many = (0..recent::CAPACITY as u64 - 2)
-            .fold(both, |script, more| script.transaction(1, &[("w", "z", 1)], 100 + more));
-        assert_ok(&check(&many.transaction(2, &[("r", "x", 4)], 1 << 20)));
+    fn a_wrong_read_is_found_before_and_after_many_transactions() {
+        let many = |start: Script| {
+            (0..recent::CAPACITY as u64)
+                .fold(start, |script, more| script.transaction(1, &[("w", "z", 1)], 100 + more))
+        };
+        let read = |script: Script| script.transaction(2, &[("r", "x", 4)], 15);
+        assert_violation(&check(&many(read(written()))), "no known transaction wrote");
+        assert_violation(&check(&read(many(written()))), "no known transaction wrote");
     }
 }

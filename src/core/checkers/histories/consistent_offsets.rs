@@ -247,7 +247,7 @@ impl ConsistentOffsets {
         answer: &Event,
     ) -> Result<(), Violation> {
         let log = self.log(key);
-        let Some((offset, value)) = polled.iter().find(|(_, value)| log.is_foreign(value)) else {
+        let Some((offset, value)) = polled.iter().find(|(_, value)| !log.has_send_of(value)) else {
             return Ok(());
         };
 

@@ -51,6 +51,12 @@ struct Instance {
 }
 
 impl Instance {
+    /// The chosen value, if all proposers have learned it.
+    fn settled_value(&self) -> Option<u64> {
+        let is_settled = self.proposers.keys().all(|node| self.learned.contains_key(node));
+        self.chosen.filter(|_| is_settled).map(|chosen| chosen.value)
+    }
+
     fn proposals(&self, id: u64) -> impl Iterator<Item = Evidence> {
         self.proposed.iter().map(move |(value, &(node, at))| {
             Evidence::claimed(at, node, Agreement::Proposed { instance: id, value: *value })
@@ -75,6 +81,8 @@ impl LearnedValue {
 #[derive(Debug, Default)]
 struct Consensus {
     instances: Recent<u64, Instance>,
+    /// The chosen value of each instance that was evicted.
+    old_values: SortedMap<u64, u64>,
     /// The last instance that each node's installed snapshot includes: the node need not learn the
     /// values up to it.
     caught_up: SortedMap<NodeId, u64>,
@@ -88,12 +96,17 @@ impl Consensus {
     fn on_chosen(&mut self, id: u64, new: LearnedValue) -> Result<(), Violation> {
         let LearnedValue { value, node, at } = new;
         self.last_chosen = self.last_chosen.max(Some(id));
-        let has_evicted = self.instances.has_evicted();
-        let instance = self.instances.entry(id);
+        let old_value = self.old_values.get(&id).copied();
+        if let Some(old) = old_value
+            && old != value
+        {
+            let message =
+                format!("two values are chosen for instance {id}: {old:#018x} and {value:#018x}");
+            return Err(Violation::new(at, message).because(new.evidence(id)));
+        }
 
-        // Once old instances were evicted to bound the memory, the proposal may have been
-        // forgotten.
-        if !instance.proposed.contains_key(&value) && !has_evicted {
+        let instance = self.instances.entry(id);
+        if !instance.proposed.contains_key(&value) && old_value.is_none() {
             let message =
                 format!("{value:#018x} is chosen for instance {id}, but no node has proposed it");
             let violation = Violation::new(at, message).because_all(instance.proposals(id));
@@ -158,6 +171,11 @@ impl BuiltInChecker for Consensus {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         let Some((node, &Claim::Agreement(claim))) = event.claim() else { return Ok(()) };
         self.group = event.group;
+        self.instances.make_room(|id, instance| {
+            let Some(value) = instance.settled_value() else { return false };
+            self.old_values.insert(id, value);
+            true
+        });
 
         match claim {
             Agreement::Proposed { instance, value } => {
@@ -334,5 +352,27 @@ mod tests {
         assert_eq!(open.awaited_by(NAME), None);
         assert_eq!(open.clone().at(700).awaited_by(NAME), Some(Awaited::Nodes));
         assert_eq!(open.learns(0, 3, 11).at(700).awaited_by(NAME), None);
+    }
+
+    #[test]
+    fn old_instances_are_checked_like_recent_ones() {
+        let proposed = |instance, value| Agreement::Proposed { instance, value };
+        let chosen = |instance, value| Agreement::Chosen { instance, value };
+        let last = crate::recent::CAPACITY as u64 + 10;
+        let many = |start: Script| {
+            (1..=last).fold(start, |script, id| {
+                script.claim(0, proposed(id, id)).claim(0, chosen(id, id))
+            })
+        };
+
+        let script = many(Script::new());
+        let check = |id, value| script.clone().claim(1, chosen(id, value)).check("consensus");
+        assert_ok(&check(1, 1));
+        assert_violation(&check(1, 2), "two values are chosen for instance 1");
+        assert_violation(&check(last + 1, 1), "no node has proposed it");
+
+        let waiting = many(Script::new().start(0).start(1).claim(1, proposed(1, 9)));
+        let verdict = waiting.recovery_phase().limit_passes().check("consensus");
+        assert_violation(&verdict, "node#1 never learns the value chosen for instance 1");
     }
 }

@@ -28,14 +28,8 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     build: Build::ForEachGroup(new_checker::<ElectionSafety>),
 };
 
-/// The number of elections to remember. Older ones are evicted.
+/// The number of elections whose votes are kept. They are only evidence.
 const GENERATIONS_MAX: usize = 1024;
-
-#[derive(Debug, Default)]
-struct Election {
-    leader: Option<(NodeId, Moment)>,
-    votes: Vec<Vote>,
-}
 
 #[derive(Debug)]
 struct Vote {
@@ -46,18 +40,9 @@ struct Vote {
 
 #[derive(Debug, Default)]
 struct ElectionSafety {
-    elections: SortedMap<Generation, Election>,
-    has_leader: bool,
-}
-
-impl ElectionSafety {
-    /// The election of a generation. A new one evicts the oldest if the map is full.
-    fn election(&mut self, generation: Generation) -> &mut Election {
-        if self.elections.len() >= GENERATIONS_MAX && !self.elections.contains_key(&generation) {
-            self.elections.pop_first();
-        }
-        self.elections.entry(generation).or_default()
-    }
+    /// The first leader of each generation.
+    leaders: SortedMap<Generation, (NodeId, Moment)>,
+    votes: SortedMap<Generation, Vec<Vote>>,
 }
 
 impl BuiltInChecker for ElectionSafety {
@@ -65,12 +50,14 @@ impl BuiltInChecker for ElectionSafety {
         match event.claim() {
             Some((node, &Claim::Vote { generation, candidate })) => {
                 let vote = Vote { voter: node, candidate, at: event.moment() };
-                self.election(generation).votes.push(vote);
+                self.votes.entry(generation).or_default().push(vote);
+                if self.votes.len() > GENERATIONS_MAX {
+                    self.votes.pop_first();
+                }
             }
             Some((node, &Claim::Role { generation, role: Role::Leader, .. })) => {
-                self.has_leader = true;
-                let election = self.election(generation);
-                let (leader, since) = *election.leader.get_or_insert((node, event.moment()));
+                let (leader, since) =
+                    *self.leaders.entry(generation).or_insert((node, event.moment()));
 
                 if leader != node {
                     let message =
@@ -78,7 +65,8 @@ impl BuiltInChecker for ElectionSafety {
                     let claim = Claim::Role { generation, role: Role::Leader, reason: None };
                     let violation = Violation::new(event.at, message)
                         .because_both(Evidence::claimed(since, leader, claim), event);
-                    return Err(violation.because_all(vote_evidence(&election.votes, generation)));
+                    let votes = self.votes.get(&generation).map(Vec::as_slice).unwrap_or_default();
+                    return Err(violation.because_all(vote_evidence(votes, generation)));
                 }
             }
             _ => {}
@@ -87,7 +75,7 @@ impl BuiltInChecker for ElectionSafety {
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
-        Verdict::ok_if(self.has_leader, "no node ever claimed to lead")
+        Verdict::ok_if(!self.leaders.is_empty(), "no node ever claimed to lead")
     }
 }
 
@@ -135,13 +123,16 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_over_many_elections() {
+    fn the_votes_of_old_elections_are_forgotten_but_not_their_leaders() {
         let mut checker = ElectionSafety::default();
         let script = (1..3 * GENERATIONS_MAX as u64).fold(Script::new(), |script, generation| {
             script.vote(1, generation, 0).leader(0, generation)
         });
 
         script.pass_to(&mut checker);
-        assert_eq!(checker.elections.len(), GENERATIONS_MAX);
+        assert_eq!(checker.votes.len(), GENERATIONS_MAX);
+
+        let verdict = script.leader(1, 1).check("election-safety");
+        assert_violation(&verdict, "node#0 and node#1 both lead generation 1");
     }
 }

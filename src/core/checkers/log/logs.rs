@@ -14,10 +14,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Moment, Stage, Stop};
 
-use crate::log::window::{IndexWindow, SLACK};
-
-/// The number of state digests to remember: nodes take snapshots at different indices.
-const STATES_MAX: usize = 1024;
+use crate::log::window::{Fingerprints, IndexWindow, SLACK};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LogEntry {
@@ -230,6 +227,8 @@ pub(crate) struct ReplicatedLog {
     nodes: Vec<NodeLog>,
     /// The first entry applied at each index.
     pub applied: IndexWindow<FirstClaim>,
+    /// The same, also for the indices that `applied` has evicted.
+    pub(super) ever_applied: Fingerprints,
     /// The first digest of the state after each index.
     pub(super) states: SortedMap<LogIndex, FirstClaim>,
     in_recovery_phase: bool,
@@ -290,24 +289,18 @@ impl ReplicatedLog {
             }
             Claim::Apply { index, digest, request } if self.applied.get(index).is_none() => {
                 self.applied.set(index, first(digest, request), self.floor);
+                self.ever_applied.add(index, digest);
             }
             Claim::Snapshot { index, state, .. } => {
                 if !node_log.is_recovering() {
-                    self.record_state(index, first(state, None));
+                    self.states.entry(index).or_insert(first(state, None));
                 }
                 self.raise_floor();
             }
             Claim::Recovered { applied, state, .. } if !node_log.has_suspect_disk => {
-                self.record_state(applied, first(state, None));
+                self.states.entry(applied).or_insert(first(state, None));
             }
             _ => {}
-        }
-    }
-
-    fn record_state(&mut self, index: LogIndex, state: FirstClaim) {
-        self.states.entry(index).or_insert(state);
-        if self.states.len() > STATES_MAX {
-            self.states.pop_first();
         }
     }
 
@@ -489,13 +482,13 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_bound_the_memory() {
-        let count = 2 * STATES_MAX as u64;
+    fn snapshots_evict_the_applied_entries() {
+        let count = 100;
         let script = (1..=count).fold(Script::new().start(0), |script, index| {
             script.apply(0, index, index).snapshot(0, (index, 1), index)
         });
 
         let log = log_after(&script.apply(0, count + 1, 1));
-        assert_eq!((log.states.len(), log.applied.iter().count()), (STATES_MAX, 1));
+        assert_eq!(log.applied.iter().count(), 1);
     }
 }

@@ -15,7 +15,6 @@ use elara_base::trace::{Event, Interest, Moment};
 use elara_base::words::join_list;
 
 use crate::checker_set::BuiltInChecker;
-use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
 use crate::{Category, Evidence, Property, Verdict, Violation, When};
@@ -36,8 +35,8 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
 
 #[derive(Debug, Default)]
 struct MajorityElection {
-    /// The voters of each candidate.
-    votes: Recent<(Generation, NodeId), SortedMap<NodeId, Moment>>,
+    /// The first claim of each vote, by its generation, its candidate and its voter.
+    votes: SortedMap<(Generation, NodeId, NodeId), Moment>,
     has_counted: bool,
 }
 
@@ -51,8 +50,13 @@ impl MajorityElection {
         leader: NodeId,
         total: usize,
     ) -> Result<(), Violation> {
+        let of_leader = (generation, leader, NodeId(0))..=(generation, leader, NodeId(u32::MAX));
+        let votes: SortedMap<NodeId, Moment> =
+            self.votes.range(of_leader).map(|(&(_, _, voter), &at)| (voter, at)).collect();
         // A leader without any vote may have been appointed, like the primary of a first view.
-        let Some(votes) = self.votes.get(&(generation, leader)) else { return Ok(()) };
+        if votes.is_empty() {
+            return Ok(());
+        }
         self.has_counted = true;
 
         let mut voters: Vec<&NodeId> = votes.keys().collect();
@@ -85,7 +89,7 @@ impl BuiltInChecker for MajorityElection {
 
         match *claim {
             Claim::Vote { generation, candidate } => {
-                self.votes.entry((generation, candidate)).entry(node).or_insert(event.moment());
+                self.votes.entry((generation, candidate, node)).or_insert(event.moment());
                 Ok(())
             }
             Claim::Role { generation, role: Role::Leader, .. } => {
@@ -107,6 +111,7 @@ impl BuiltInChecker for MajorityElection {
 #[cfg(test)]
 mod tests {
     use crate::CheckerOptions;
+    use crate::recent::CAPACITY;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
 
     const NAME: &str = "majority-election";
@@ -134,5 +139,12 @@ mod tests {
         let changing = CheckerOptions { voters: None, ..CheckerOptions::new(3) };
         let election = Script::new().vote(0, 1, 0).leader(0, 1);
         assert_unknown(&election.check_with(NAME, &changing), "fixed set");
+    }
+
+    #[test]
+    fn the_votes_of_an_old_election_are_counted() {
+        let votes = (1..=CAPACITY as u64 + 1)
+            .fold(Script::new(), |script, generation| script.vote(0, generation, 0));
+        assert_violation(&votes.leader(0, 1).check(NAME), "(1 of 3: not a majority)");
     }
 }

@@ -14,11 +14,11 @@
 
 use elara_base::claim::Claim;
 use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
-use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
 use crate::{Awaited, Evidence, Property, Severity, Verdict, Violation, When};
@@ -55,7 +55,7 @@ impl ShownEntry {
 
 #[derive(Debug, Default)]
 struct NoDirtyRead {
-    entries: Recent<LogIndex, ShownEntry>,
+    entries: SortedMap<LogIndex, ShownEntry>,
     /// The shown entry with the highest index.
     highest: Option<ShownEntry>,
     /// Whether a high-water mark covered all shown entries after the faults.
@@ -76,7 +76,7 @@ impl NoDirtyRead {
             return Err(Violation::new(entry.at, message).because(entry.evidence()));
         }
 
-        let first = *self.entries.or_insert_with(entry.index, || entry);
+        let first = *self.entries.entry(entry.index).or_insert(entry);
         if first.digest != entry.digest {
             let message = format!(
                 "two readers were shown different entries at {}: a read was dirty",
@@ -239,5 +239,13 @@ mod tests {
             &Script::new().check_with(NAME, &CheckerOptions::new(3)),
             "no node ever showed",
         );
+    }
+
+    #[test]
+    fn an_entry_that_was_shown_long_ago_is_compared() {
+        let script = (1..=crate::recent::CAPACITY as u64 + 1)
+            .fold(Script::new(), |script, index| script.shown(0, (index, 11), index));
+        let verdict = script.shown(1, (1, 12), 1).check("no-dirty-read");
+        assert_violation(&verdict, "different entries at index 1");
     }
 }

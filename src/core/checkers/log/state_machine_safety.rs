@@ -50,7 +50,14 @@ impl BuiltInChecker for StateMachineSafety {
                 }
 
                 // Compare with the first claim of any node about this index.
-                let Some(first) = log.applied.get(index) else { return Ok(()) };
+                let Some(first) = log.applied.get(index) else {
+                    if !log.ever_applied.contradict(index, digest) {
+                        return Ok(());
+                    }
+                    let message =
+                        format!("{node} applies another entry at {index} than was applied before");
+                    return Err(Violation::new(event.at, message).because(event));
+                };
                 if first.digest == digest {
                     return Ok(());
                 }
@@ -161,5 +168,18 @@ mod tests {
     fn without_applied_entries_the_verdict_is_unknown() {
         let script = Script::new().append(0, (1, 1), 11).snapshot(0, (1, 1), 7);
         assert_unknown(&script.check(NAME), "no node ever applied");
+    }
+
+    #[test]
+    fn entries_and_states_are_compared_after_many_snapshots() {
+        let script = (1..=2_000).fold(Script::new().start(0), |script, index| {
+            script.apply(0, index, index).snapshot(0, (index, 1), index)
+        });
+        assert_ok(&script.clone().apply(1, 1, 1).snapshot(1, (1, 1), 1).check(NAME));
+
+        let verdict = script.clone().apply(1, 1, 1 + (1 << 32)).check(NAME);
+        assert_violation(&verdict, "node#1 applies another entry at index 1");
+        let verdict = script.snapshot(1, (1, 1), 2).check(NAME);
+        assert_violation(&verdict, "are in different states after index 1");
     }
 }

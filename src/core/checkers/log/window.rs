@@ -1,12 +1,15 @@
 //! A sliding window of values by log index.
 //!
 //! A run may last for days of virtual time, so checkers evict the entries that all nodes have in a
-//! snapshot. For a node that lags far behind, they keep at most [`SLACK`] entries. Checkers may
-//! miss violations at evicted indices, but never invent one.
+//! snapshot. For a node that lags far behind, they keep at most [`SLACK`] entries. What remains of
+//! an applied entry is one of the [`Fingerprints`], which shows if a node later applies another.
 
 use std::collections::VecDeque;
+use std::num::NonZeroU32;
 
+use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::sorted::SortedMap;
 
 /// The maximum number of entries that are kept for a lagging node.
 pub(super) const SLACK: u64 = 1 << 16;
@@ -89,6 +92,33 @@ impl<T> IndexWindow<T> {
     pub fn iter(&self) -> impl Iterator<Item = (LogIndex, &T)> {
         let items = (self.first..).map(LogIndex).zip(&self.items);
         items.filter_map(|(index, item)| Some((index, item.as_ref()?)))
+    }
+}
+
+/// The number of consecutive indices whose fingerprints are stored together.
+const BLOCK: u64 = 64;
+
+/// Four bytes about the first digest at each index.
+#[derive(Debug, Default)]
+pub(super) struct Fingerprints(SortedMap<u64, [Option<NonZeroU32>; BLOCK as usize]>);
+
+impl Fingerprints {
+    /// A user's digest may differ from another only in its upper half, so it is mixed first.
+    fn of(digest: u64) -> NonZeroU32 {
+        NonZeroU32::new(Digest::of(&digest) as u32).unwrap_or(NonZeroU32::MIN)
+    }
+
+    /// Records a digest, unless the index has one.
+    pub fn add(&mut self, index: LogIndex, digest: u64) {
+        let block = self.0.entry(index.0 / BLOCK).or_insert_with(|| [None; BLOCK as usize]);
+        block[(index.0 % BLOCK) as usize].get_or_insert(Self::of(digest));
+    }
+
+    /// Whether the index has another digest.
+    pub fn contradict(&self, index: LogIndex, digest: u64) -> bool {
+        let block = self.0.get(&(index.0 / BLOCK));
+        let first = block.and_then(|block| block[(index.0 % BLOCK) as usize]);
+        first.is_some_and(|first| first != Self::of(digest))
     }
 }
 

@@ -55,6 +55,8 @@ struct Channel {
     sent: SortedMap<FramePosition, FrameClaim>,
     /// The last frame that was dropped from `sent` to bound the memory.
     evicted_through: Option<FramePosition>,
+    /// Whether such a frame has arrived, so that its content could not be compared.
+    has_unchecked_frame: bool,
     last_delivered: Option<FrameClaim>,
 }
 
@@ -128,6 +130,7 @@ impl Channel {
             }
             // The frame may have been sent and then evicted, so its absence proves nothing.
             None if self.evicted_through.is_some_and(|position| (epoch, sequence) <= position) => {
+                self.has_unchecked_frame = true;
                 Ok(())
             }
             None => Err(violation(format!(
@@ -154,6 +157,11 @@ impl BuiltInChecker for OrderedChannel {
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
+        if let Some((id, _)) = self.channels.iter().find(|(_, it)| it.has_unchecked_frame) {
+            return Verdict::Unknown(format!(
+                "channel {id} had too many frames in flight to compare all with what was sent"
+            ));
+        }
         Verdict::ok_if(self.has_delivered, "no frame ever arrived on an ordered channel")
     }
 }
@@ -248,9 +256,10 @@ mod tests {
     }
 
     #[test]
-    fn forgotten_frames_cause_no_violation() {
+    fn the_arrival_of_a_forgotten_frame_makes_the_verdict_unknown() {
         let many = Script::new().frames((1..=CAPACITY as u64 + 2).map(|sequence| (1, sequence)));
-        assert_ok(&many.clone().arrive(&[(1, 1), (1, 2), (1, 3)]).check(NAME));
+        assert_unknown(&many.clone().arrive(&[(1, 1)]).check(NAME), "too many frames in flight");
+        assert_ok(&many.frames([(2, 1)]).arrive(&[(2, 1)]).check(NAME));
 
         let mut channel = Channel::default();
         let at = Script::new().start(1).events()[0].moment();

@@ -113,6 +113,8 @@ struct WatchCompleteness {
     changes: SortedMap<u64, Changes>,
     watches: SortedMap<WatchKey, WatchedObject>,
     has_notified: bool,
+    /// A watch that has advanced over evicted changes, of which it may have missed some.
+    unchecked: Option<WatchKey>,
 }
 
 impl WatchCompleteness {
@@ -180,6 +182,11 @@ impl WatchCompleteness {
                 .blaming(event.moment()));
         }
 
+        let evicted_through = self.changes.get(&object).map_or(0, |it| it.evicted_through);
+        if watch.through < through.min(evicted_through) {
+            self.unchecked.get_or_insert((watcher, object));
+        }
+
         *watch = WatchedObject {
             node,
             through: watch.through.max(through),
@@ -229,6 +236,10 @@ impl WatchCompleteness {
                  which nobody has made"
             );
             return Err(Violation::new(event.at, message).because(event));
+        }
+
+        if watch.through < changes.evicted_through {
+            self.unchecked.get_or_insert((watcher, object));
         }
 
         watch.through = revision;
@@ -297,6 +308,12 @@ impl BuiltInChecker for WatchCompleteness {
             && let Some(violation) = self.missing_notification(limit, run)
         {
             return Verdict::Violation(violation.with_kind(ViolationKind::Liveness));
+        }
+        if let Some((watcher, object)) = self.unchecked {
+            return Verdict::Unknown(format!(
+                "watcher {watcher:#018x} was too far behind the changes of object {object} to tell \
+                 whether it has missed one"
+            ));
         }
         Verdict::ok_if(self.has_notified, "no watcher was notified of a change, or had to be")
     }

@@ -18,7 +18,6 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest, Moment};
 
 use elara_checkers::checker_set::BuiltInChecker;
-use elara_checkers::recent::Recent;
 use elara_checkers::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use elara_checkers::run_state::RunState;
 use elara_checkers::{Evidence, Property, Verdict, Violation, When};
@@ -57,7 +56,7 @@ struct FirstViewClaim {
 
 #[derive(Debug, Default)]
 struct LeaderAgreement {
-    views: Recent<u64, FirstViewClaim>,
+    views: SortedMap<u64, FirstViewClaim>,
     /// The current leader of each node.
     leaders: SortedMap<NodeId, NamedLeader>,
 }
@@ -73,7 +72,7 @@ impl LeaderAgreement {
         leader: NodeId,
     ) -> Result<(), Violation> {
         let at = event.moment();
-        let first = *self.views.or_insert_with(view, || FirstViewClaim { leader, node, at });
+        let first = *self.views.entry(view).or_insert(FirstViewClaim { leader, node, at });
         if first.leader != leader {
             let message = format!(
                 "in view {view:#018x} {} names {} leader, and {node} names {leader}",

@@ -18,7 +18,6 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest, Moment};
 
 use elara_checkers::checker_set::BuiltInChecker;
-use elara_checkers::recent::Recent;
 use elara_checkers::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use elara_checkers::run_state::RunState;
 use elara_checkers::{Evidence, Property, Verdict, Violation, When};
@@ -49,7 +48,7 @@ struct FirstMapping {
 
 #[derive(Debug, Default)]
 struct MappingStability {
-    mapped: Recent<u64, FirstMapping>,
+    mapped: SortedMap<u64, FirstMapping>,
     /// The node of each partition.
     table: SortedMap<u64, NodeId>,
     /// The epoch of the table.
@@ -69,7 +68,7 @@ impl MappingStability {
         partition: u64,
     ) -> Result<(), Violation> {
         let new = FirstMapping { partition, node, at: event.moment() };
-        let first = *self.mapped.or_insert_with(key, || new);
+        let first = *self.mapped.entry(key).or_insert(new);
         if first.partition == partition {
             return Ok(());
         }

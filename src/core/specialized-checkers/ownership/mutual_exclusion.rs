@@ -18,7 +18,6 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest, Moment};
 
 use elara_checkers::checker_set::BuiltInChecker;
-use elara_checkers::recent::Recent;
 use elara_checkers::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use elara_checkers::run_state::RunState;
 use elara_checkers::{Evidence, Property, Verdict, Violation, When};
@@ -57,7 +56,7 @@ struct MutualExclusion {
     /// The last write that each resource accepted.
     last_writes: SortedMap<u64, AcceptedWrite>,
     /// The first holder, by resource and token.
-    holders: Recent<(u64, u64), (NodeId, Moment)>,
+    holders: SortedMap<(u64, u64), (NodeId, Moment)>,
 }
 
 impl MutualExclusion {
@@ -91,7 +90,7 @@ impl MutualExclusion {
         node: NodeId,
         at: Moment,
     ) -> Result<(), Violation> {
-        let (holder, since) = *self.holders.or_insert_with((resource, token), || (node, at));
+        let (holder, since) = *self.holders.entry((resource, token)).or_insert((node, at));
         if holder == node {
             return Ok(());
         }

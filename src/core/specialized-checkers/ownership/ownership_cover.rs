@@ -12,11 +12,11 @@
 use elara_base::claim::Claim;
 use elara_base::claim::ownership::{KeyRange, Ownership};
 use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest, Moment};
 
 use elara_checkers::checker_set::BuiltInChecker;
-use elara_checkers::recent::Recent;
 use elara_checkers::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use elara_checkers::run_state::RunState;
 use elara_checkers::{Awaited, Evidence, Property, Verdict, Violation, When};
@@ -75,7 +75,7 @@ struct OwnershipCover {
     /// The keys from the first to the last ever owned.
     key_space: Option<KeyRange>,
     last_change: Instant,
-    last_writes: Recent<u64, LastWrite>,
+    last_writes: SortedMap<u64, LastWrite>,
 }
 
 impl OwnershipCover {
@@ -135,7 +135,7 @@ impl OwnershipCover {
         }
 
         let new = LastWrite { epoch, node, at: event.moment() };
-        let last = std::mem::replace(self.last_writes.or_insert_with(key, || new), new);
+        let last = self.last_writes.insert(key, new).unwrap_or(new);
         if last.node == node || last.epoch < epoch {
             return Ok(());
         }

@@ -2,13 +2,11 @@
 //! of versions share it.
 //!
 //! The facts are the contexts that clients sent with their writes (`Supersedes`), not the nodes'
-//! version vectors, which may be wrong. An evicted version may have known any other one. Then the
-//! answer is [`Ancestry::Unknown`], which never causes a violation.
+//! version vectors, which may be wrong. A version that no node has claimed may have known any other
+//! one. Then the answer is [`Ancestry::Unknown`], which never causes a violation.
 
 use elara_base::claim::versioning::VersionId;
-use elara_base::primitives::sorted::SortedSet;
-
-use elara_checkers::recent::Recent;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 
 /// A version of an object: the object's id, and the *dot*, which is the unique id of its write.
 pub(super) type Version = (u64, VersionId);
@@ -18,39 +16,73 @@ pub(super) type Version = (u64, VersionId);
 pub(super) enum Ancestry {
     Ancestor,
     NotAncestor,
-    /// Part of the newer version's history was evicted.
+    /// Part of the newer version's history was never claimed.
     Unknown,
 }
 
-/// The context of each recent version: the versions that its writer had read.
+#[derive(Debug)]
+struct KnownVersion {
+    /// Its position in the order of the claims, from 1.
+    number: u64,
+    /// The versions that its writer had read.
+    context: Vec<VersionId>,
+}
+
+/// All versions and their contexts.
 #[derive(Debug, Default)]
 pub(super) struct Causality {
-    contexts: Recent<Version, Vec<VersionId>>,
+    versions: SortedMap<Version, KnownVersion>,
+    count: u64,
+    /// Whether a context has a version that was not claimed before the context's own.
+    is_unordered: bool,
 }
 
 impl Causality {
+    fn version(&mut self, version: Version) -> &mut KnownVersion {
+        self.versions.entry(version).or_insert_with(|| {
+            self.count += 1;
+            KnownVersion { number: self.count, context: Vec::new() }
+        })
+    }
+
+    /// The number of a version. One that is not claimed yet comes after all others.
+    fn number_of(&self, version: Version) -> u64 {
+        self.versions.get(&version).map_or(u64::MAX, |known| known.number)
+    }
+
     pub fn add_version(&mut self, version: Version) {
-        self.contexts.entry(version);
+        self.version(version);
     }
 
     pub fn add_to_context(&mut self, (object, newer): Version, older: VersionId) {
-        let context = self.contexts.entry((object, newer));
+        let older_number = self.number_of((object, older));
+        let KnownVersion { number, context } = self.version((object, newer));
         if !context.contains(&older) {
+            // Most contexts have one version, and all are kept.
+            context.reserve_exact(1);
             context.push(older);
         }
+
+        let is_ordered = older_number < *number;
+        self.is_unordered |= !is_ordered;
     }
 
     /// Searches for `older` in the context of `newer`, transitively.
     pub fn ancestry(&self, (object, newer): Version, older: VersionId) -> Ancestry {
+        // The versions up to `older` cannot have known it, so the search need not go further back.
+        let horizon = if self.is_unordered { 0 } else { self.number_of((object, older)) };
         let mut visited = SortedSet::from([newer]);
         let mut stack = vec![newer];
         let mut result = Ancestry::NotAncestor;
 
         while let Some(dot) = stack.pop() {
-            let Some(context) = self.contexts.get(&(object, dot)) else {
+            let Some(KnownVersion { number, context }) = self.versions.get(&(object, dot)) else {
                 result = Ancestry::Unknown;
                 continue;
             };
+            if *number <= horizon {
+                continue;
+            }
             if context.contains(&older) {
                 return Ancestry::Ancestor;
             }
@@ -98,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ancestry_of_a_forgotten_version_is_unknown() {
+    fn the_ancestry_of_an_unclaimed_version_is_unknown() {
         let mut causality = chain();
         assert_eq!(causality.ancestry((8, dot(3)), dot(1)), Ancestry::Unknown);
         causality.add_to_context((7, dot(4)), dot(9));

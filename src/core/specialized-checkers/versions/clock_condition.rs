@@ -20,7 +20,6 @@ use elara_base::trace::{Event, Interest, Moment};
 
 use crate::versions::causality::{Ancestry, Causality, Version};
 use elara_checkers::checker_set::BuiltInChecker;
-use elara_checkers::recent::Recent;
 use elara_checkers::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use elara_checkers::run_state::RunState;
 use elara_checkers::{Evidence, Property, Verdict, Violation, When};
@@ -58,7 +57,7 @@ impl VersionWrite {
 struct ClockCondition {
     last_stamps: SortedMap<NodeId, (Stamp, Event)>,
     causality: Causality,
-    written: Recent<Version, VersionWrite>,
+    written: SortedMap<Version, VersionWrite>,
     has_checked: bool,
 }
 
@@ -104,7 +103,7 @@ impl ClockCondition {
     ) -> Result<(), Violation> {
         self.causality.add_version(version);
         let new = VersionWrite { request, node, at: event.moment() };
-        let first = *self.written.or_insert_with(version, || new);
+        let first = *self.written.entry(version).or_insert(new);
         if first.request == request {
             return Ok(());
         }

@@ -43,8 +43,16 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     build: Build::Once(new_checker::<NoLostUpdate>),
 };
 
-/// The maximum number of concurrent acknowledged writes per object that are compared with reads.
-const FRONTIER_MAX: usize = 256;
+/// A new write is compared with this many of the last writes in its object's frontier. An earlier
+/// one stays there even if the new write knew it, which only costs time.
+const COMPARED_MAX: usize = 256;
+
+#[derive(Clone, Copy, Debug)]
+struct Invocation {
+    at: Moment,
+    /// Whether the client still waits for the answer.
+    is_pending: bool,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct AcknowledgedWrite {
@@ -67,9 +75,10 @@ struct ReadAnswer {
 struct NoLostUpdate {
     causality: Causality,
     /// When each request was invoked. Recorded only after the first version was written.
-    invoked: Recent<RequestId, Moment>,
-    /// The version that each request wrote.
-    written_versions: Recent<RequestId, Version>,
+    invoked: Recent<RequestId, Invocation>,
+    has_written: bool,
+    /// The version that each request wrote, until it is acknowledged.
+    written_versions: SortedMap<RequestId, Version>,
     /// For each object, the acknowledged writes that no other acknowledged write knew.
     frontier: SortedMap<u64, Vec<AcknowledgedWrite>>,
     /// The unfinished answer of each node.
@@ -84,16 +93,22 @@ impl NoLostUpdate {
     /// Records when a request was invoked, and when a write was acknowledged.
     fn on_history(&mut self, now: Moment, history: &HistoryEvent) {
         let request = history.request;
-        match history.phase {
-            Phase::Invoke if !self.written_versions.is_empty() => {
-                self.invoked.or_insert_with(request, || now);
-            }
-            Phase::Ok => {
-                if let Some(&(object, dot)) = self.written_versions.get(&request) {
-                    self.on_acknowledged(object, AcknowledgedWrite { dot, request, at: now });
-                }
-            }
-            _ => {}
+        if !self.has_written {
+            return;
+        }
+        if history.phase == Phase::Invoke {
+            self.invoked.make_room(|_, invocation| !invocation.is_pending);
+            self.invoked.or_insert_with(request, || Invocation { at: now, is_pending: true });
+            return;
+        }
+
+        if let Some(invocation) = self.invoked.get_mut(&request) {
+            invocation.is_pending = false;
+        }
+        if history.phase == Phase::Ok
+            && let Some((object, dot)) = self.written_versions.remove(&request)
+        {
+            self.on_acknowledged(object, AcknowledgedWrite { dot, request, at: now });
         }
     }
 
@@ -103,15 +118,14 @@ impl NoLostUpdate {
         let descends_from =
             |newer, older| self.causality.ancestry((object, newer), older) == Ancestry::Ancestor;
 
-        frontier.retain(|other| !descends_from(write.dot, other.dot));
-        if frontier.iter().any(|other| descends_from(other.dot, write.dot)) {
-            return;
-        }
+        let mut last = frontier.split_off(frontier.len().saturating_sub(COMPARED_MAX));
+        last.retain(|other| !descends_from(write.dot, other.dot));
+        let is_known = last.iter().any(|other| descends_from(other.dot, write.dot));
 
-        if frontier.len() >= FRONTIER_MAX {
-            frontier.remove(0);
+        frontier.append(&mut last);
+        if !is_known {
+            frontier.push(write);
         }
-        frontier.push(write);
     }
 
     /// Tracks the versions and their ancestry, and collects answers. A node claims an answer in
@@ -126,7 +140,8 @@ impl NoLostUpdate {
         match claim {
             Versioning::Wrote { object, dot, request } => {
                 self.causality.add_version((object, dot));
-                *self.written_versions.entry(request) = (object, dot);
+                self.has_written = true;
+                self.written_versions.insert(request, (object, dot));
             }
             Versioning::Supersedes { object, newer, older } => {
                 self.causality.add_to_context((object, newer), older);
@@ -203,8 +218,10 @@ impl NoLostUpdate {
         run: &RunState,
     ) -> Result<(), Violation> {
         let ReadAnswer { object, request, siblings, .. } = answer;
-        let Some(&invoked) = self.invoked.get(request) else { return Ok(()) };
-        // An unknown ancestry counts as covered, so that eviction causes no false alarm.
+        let Some(&Invocation { at: invoked, .. }) = self.invoked.get(request) else {
+            return Ok(());
+        };
+        // An unknown ancestry counts as covered, so that a missing claim causes no false alarm.
         let covers = |dot: VersionId| {
             siblings.contains(&dot)
                 || siblings.iter().any(|sibling| {
@@ -441,15 +458,16 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_over_many_concurrent_writes() {
-        let mut checker = NoLostUpdate::default();
-        let count = FRONTIER_MAX as u64 + 10;
+    fn the_first_of_many_concurrent_writes_must_not_be_lost() {
+        let count = COMPARED_MAX as u64 + 10;
         let script = (1..=count).fold(Script::new(), |script, number| {
             script.invoke(1, write()).writes(7, (1, number), number).ok(1, 1)
         });
+        let script = script.recovery_phase().limit_passes();
 
-        script.pass_to(&mut checker);
-        assert_eq!(checker.frontier[&7].len(), FRONTIER_MAX);
-        assert_eq!(checker.frontier[&7][0].dot, dot((1, 11)));
+        let all: Vec<(u32, u64)> = (1..=count).map(|number| (1, number)).collect();
+        assert_ok(&check(&script.clone().finds(count + 1, &all)));
+        let verdict = check(&script.finds(count + 1, &all[1..]));
+        assert_violation(&verdict, "request s1.1 was acknowledged, and is lost");
     }
 }

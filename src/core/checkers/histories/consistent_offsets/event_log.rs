@@ -1,9 +1,10 @@
 //! The knowledge of clients about one log, and the contradictions that a new answer can add.
 //!
 //! As in Kafka, clients *send* values to the log, and *poll* them from an offset on. A value in
-//! the log is an *event*. The *witness* of an event is the first answer that showed it. To bound
-//! the memory, the oldest events are *evicted*, and no longer checked.
+//! the log is an *event*. The *witness* of an event is the first answer that showed it. Witnesses
+//! are large and only evidence, so old events lose theirs.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 
 use elara_base::history::{HistoryEvent, Value};
@@ -18,10 +19,19 @@ use crate::recent::CAPACITY;
 #[derive(Debug)]
 struct StoredEvent {
     value: Value,
-    /// The first answer that contained it.
-    witness: Event,
+    /// The time of the first answer that contained it.
+    known_since: Instant,
+    /// That answer, unless the event is old.
+    witness: Option<Box<Event>>,
     /// The widest gap that a poll has passed over right before this event.
-    gap: Option<PolledGap>,
+    gap: Option<Box<PolledGap>>,
+}
+
+impl StoredEvent {
+    /// The violation of an answer that contradicts this event.
+    fn contradicted_by(&self, answer: &Event, message: String) -> Violation {
+        contradiction(self.witness.as_deref().unwrap_or(answer), answer, message)
+    }
 }
 
 /// Offsets at which a poll found no event.
@@ -39,7 +49,7 @@ struct Sends {
     /// The number of sends that have not failed. Each may store the value once.
     possible: usize,
     /// The end of the last send that failed.
-    failure: Option<Event>,
+    failure: Option<Box<Event>>,
     offsets: Vec<i64>,
 }
 
@@ -57,8 +67,8 @@ pub(super) struct EventLog {
     last_sent: SortedMap<u64, i64>,
     /// The greatest offset that a client has tried to commit.
     committed: Option<i64>,
-    /// The greatest offset that was evicted.
-    evicted: Option<i64>,
+    /// The offsets of the events that have their witnesses, oldest first.
+    witnessed: VecDeque<i64>,
 }
 
 /// The history event of an answer.
@@ -95,7 +105,7 @@ impl EventLog {
             missed: SortedMap::new(),
             last_sent: SortedMap::new(),
             committed: None,
-            evicted: None,
+            witnessed: VecDeque::new(),
         }
     }
 
@@ -108,8 +118,8 @@ impl EventLog {
     pub fn fail_send(&mut self, value: &Value, answer: &Event) -> Result<(), Violation> {
         let Some(sends) = self.sends.get_mut(value) else { return Ok(()) };
         sends.possible = sends.possible.saturating_sub(1);
-        sends.failure = Some(answer.clone());
-        self.check_copies(value)
+        sends.failure = Some(Box::new(answer.clone()));
+        self.check_copies(value, answer)
     }
 
     /// Records that a send has stored `value` at `offset`, and checks that against earlier answers.
@@ -138,13 +148,7 @@ impl EventLog {
              {before}, then {offset}",
             earlier.value
         );
-        Err(contradiction(&earlier.witness, answer, message))
-    }
-
-    /// Whether no client sent this value to the log. After an eviction that cannot be known, so
-    /// the result is false.
-    pub fn is_foreign(&self, value: &Value) -> bool {
-        self.evicted.is_none() && !self.has_send_of(value)
+        Err(earlier.contradicted_by(answer, message))
     }
 
     pub fn has_send_of(&self, value: &Value) -> bool {
@@ -153,17 +157,13 @@ impl EventLog {
 
     /// The first answer that showed the value in this log.
     pub fn witness_of(&self, value: &Value) -> Option<&Event> {
-        Some(&self.events[self.sends.get(value)?.offsets.first()?].witness)
+        self.events[self.sends.get(value)?.offsets.first()?].witness.as_deref()
     }
 
-    /// Records that an answer shows `value` at `offset`. Returns whether the event is new and was
-    /// not evicted. Fails if the offset has another value, if the log now has the value too often,
-    /// or if an earlier poll has passed over this offset.
+    /// Records that an answer shows `value` at `offset`. Returns whether the event is new. Fails
+    /// if the offset has another value, if the log now has the value too often, or if an earlier
+    /// poll has passed over this offset.
     fn record(&mut self, offset: i64, value: &Value, answer: &Event) -> Result<bool, Violation> {
-        if Some(offset) <= self.evicted {
-            return Ok(false);
-        }
-
         let key = &self.key;
         let next = self.events.range(offset..).next();
         if let Some((&next_offset, known)) = next
@@ -174,16 +174,18 @@ impl EventLog {
             }
             let message =
                 format!("offset {offset} of log {key} has two events: {} and {value}", known.value);
-            return Err(contradiction(&known.witness, answer, message));
+            return Err(known.contradicted_by(answer, message));
         }
 
         // A gap that a poll has passed over is stored with the event that follows it.
         let gap_before_next = next.and_then(|(_, next)| next.gap.clone());
-        let stored = StoredEvent { value: value.clone(), witness: answer.clone(), gap: None };
+        let witness = Some(Box::new(answer.clone()));
+        let stored =
+            StoredEvent { value: value.clone(), known_since: answer.at, witness, gap: None };
         self.events.insert(offset, stored);
         if let Some(sends) = self.sends.get_mut(value) {
             sends.offsets.push(offset);
-            self.check_copies(value)?;
+            self.check_copies(value, answer)?;
         }
         if let Some(gap) = gap_before_next
             && gap.from <= offset
@@ -191,22 +193,21 @@ impl EventLog {
             return Err(self.skipped(offset, &gap.poll));
         }
 
-        if self.events.len() > CAPACITY
-            && let Some((oldest, event)) = self.events.pop_first()
+        self.witnessed.push_back(offset);
+        if self.witnessed.len() > CAPACITY
+            && let Some(oldest) = self.witnessed.pop_front()
+            && let Some(event) = self.events.get_mut(&oldest)
         {
-            self.sends.remove(&event.value);
-            self.unpolled.remove(&oldest);
-            self.missed.remove(&oldest);
-            self.evicted = Some(oldest);
+            event.witness = None;
         }
-        Ok(Some(offset) > self.evicted)
+        Ok(true)
     }
 
     /// Checks that the log does not have a value more often than it was sent.
-    fn check_copies(&self, value: &Value) -> Result<(), Violation> {
+    fn check_copies(&self, value: &Value, answer: &Event) -> Result<(), Violation> {
         let key = &self.key;
         let Sends { possible, failure, offsets } = &self.sends[value];
-        let witness = |offset: &i64| &self.events[offset].witness;
+        let witness = |offset: &i64| self.events[offset].witness.as_deref().unwrap_or(answer);
 
         match (&offsets[..], failure) {
             _ if offsets.len() <= *possible => Ok(()),
@@ -290,18 +291,18 @@ impl EventLog {
         if let Some(end) = self.events.get_mut(&until)
             && end.gap.as_ref().is_none_or(|known| from < known.from)
         {
-            end.gap = Some(PolledGap { from, poll: answer.clone() });
+            end.gap = Some(Box::new(PolledGap { from, poll: answer.clone() }));
         }
         Ok(())
     }
 
     /// The violation of a poll that has passed over the event at `offset`.
     fn skipped(&self, offset: i64, poll: &Event) -> Violation {
-        let StoredEvent { value, witness, .. } = &self.events[&offset];
+        let event @ StoredEvent { value, .. } = &self.events[&offset];
         let client = history_of(poll).actor();
         let key = &self.key;
         let message = format!("{client}'s poll of log {key} skips {value} at offset {offset}");
-        contradiction(witness, poll, message)
+        event.contradicted_by(poll, message)
     }
 
     /// Checks that a poll has skipped no event at its beginning. `passed_over` are the offsets from
@@ -316,7 +317,7 @@ impl EventLog {
         answer: &Event,
     ) -> Result<(), Violation> {
         let is_skipped = |(offset, event): &(&i64, &StoredEvent)| {
-            event.witness.at < invoked_at && (!has_retention || self.unpolled.contains(offset))
+            event.known_since < invoked_at && (!has_retention || self.unpolled.contains(offset))
         };
         match self.events.range(passed_over).find(is_skipped) {
             Some((&offset, _)) => Err(self.skipped(offset, answer)),
@@ -333,8 +334,8 @@ impl EventLog {
         is_due: impl Fn(Instant) -> bool,
         answer: &Event,
     ) -> Result<(), Violation> {
-        let missing = self.events.range(from..).find(|(_, event)| is_due(event.witness.at));
-        let Some((offset, StoredEvent { value, witness, .. })) = missing else { return Ok(()) };
+        let missing = self.events.range(from..).find(|(_, event)| is_due(event.known_since));
+        let Some((offset, event @ StoredEvent { value, .. })) = missing else { return Ok(()) };
 
         let client = history_of(answer).actor();
         let key = &self.key;
@@ -342,14 +343,14 @@ impl EventLog {
             "{client} polls log {key} from offset {from} on, and does not get {value} at offset \
              {offset}"
         );
-        Err(contradiction(witness, answer, message))
+        Err(event.contradicted_by(answer, message))
     }
 
     /// Records an empty answer to a consumer's poll from offset `from`, if the next event that
     /// nobody has polled was due. `unseen` reports that event, unless another poll returns it.
     pub fn add_miss(&mut self, from: i64, is_due: impl Fn(Instant) -> bool, answer: &Event) {
         if let Some(&offset) = self.unpolled.range(from..).next()
-            && is_due(self.events[&offset].witness.at)
+            && is_due(self.events[&offset].known_since)
         {
             self.missed.insert(offset, answer.clone());
         }
@@ -359,11 +360,11 @@ impl EventLog {
     pub fn unseen(&self) -> Option<Violation> {
         let (offset, poll) = self.missed.first_key_value()?;
         let key = &self.key;
-        let StoredEvent { value, witness, .. } = &self.events[offset];
+        let event @ StoredEvent { value, .. } = &self.events[offset];
         let message = format!(
             "{value} was acknowledged at offset {offset} of log {key}, and no poll ever returns it"
         );
-        Some(contradiction(witness, poll, message))
+        Some(event.contradicted_by(poll, message))
     }
 
     pub fn unpolled_count(&self) -> u64 {
@@ -394,6 +395,6 @@ impl EventLog {
              {} at offset {offset}",
             event.value
         );
-        Err(contradiction(&event.witness, answer, message))
+        Err(event.contradicted_by(answer, message))
     }
 }

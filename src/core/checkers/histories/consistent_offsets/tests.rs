@@ -172,8 +172,13 @@ fn a_committed_offset_is_not_ahead_of_an_event_that_nobody_has_committed() {
 }
 
 #[test]
-fn an_evicted_event_is_not_reported_as_never_sent() {
+fn an_old_event_is_checked_without_its_witness() {
     let count = crate::recent::CAPACITY as i64 + 1;
     let script = (0..count).fold(Script::new(), |script, event| script.sends(1, event, event));
-    assert_ok(&check(&script.polls(3, 0, &[(0, 0), (1, 1)])));
+    let polls = |events: &[(i64, i64)]| check(&script.clone().polls(3, 0, events));
+    assert_ok(&polls(&[(0, 0), (1, 1)]));
+    assert_violation(&polls(&[(0, 1)]), "has two events: 0 and 1");
+    assert_violation(&polls(&[(1, 1)]), "skips 0 at offset 0");
+    assert_violation(&polls(&[(count, 0)]), "message 0 is duplicated");
+    assert_violation(&polls(&[(count, -1)]), "which nobody has sent");
 }
