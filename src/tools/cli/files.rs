@@ -14,7 +14,8 @@ use elara_scenario::{SIZE_MAX, did_you_mean, too_large};
 use crate::Failure;
 pub use crate::files::records::Records;
 pub use crate::files::writing::{
-    Destination, StreamedContent, check_writable, open_stream, stream_atomically, write_atomically,
+    Destination, StreamedContent, check_writable, create_unnamed, open_stream, stream_atomically,
+    write_atomically,
 };
 use crate::shipped::Shipped;
 

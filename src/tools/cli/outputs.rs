@@ -5,6 +5,7 @@
 //! costs no scenario, and the same command can still be repeated. [`Files::of`] lists the files of
 //! all commands, so a new option belongs there.
 
+mod capture;
 mod checksum;
 mod kind;
 mod writing;
@@ -17,9 +18,10 @@ use elara_report::logs::MERGED;
 use crate::arguments::sweep::{MetricsOutput, SweepOutput};
 use crate::arguments::{Command, OutputArguments, TraceFile, TraceFormat};
 use crate::files::{self, Destination};
+pub use crate::outputs::capture::CaptureFile;
 pub use crate::outputs::checksum::KEY as CHECKSUM_KEY;
 pub use crate::outputs::kind::Kind;
-pub use crate::outputs::writing::{check_replaced, open_capture, stream, write};
+pub use crate::outputs::writing::{check_replaced, stream, write};
 use crate::run::has_extension;
 use crate::seed_file::SeedFile;
 use crate::{Failure, export};

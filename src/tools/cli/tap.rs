@@ -1,7 +1,7 @@
 //! The output that is written while a run goes on: `--strace`, and `--trace` with a `.pcap` file.
 
 use std::fmt;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -14,6 +14,7 @@ use elara_scenario::{Scenario, name_hint};
 
 use crate::arguments::{OutputArguments, TraceFile, TraceFormat};
 use crate::files::cannot_write;
+use crate::outputs::CaptureFile;
 use crate::terminal::{Terminal, print_to_stderr};
 use crate::{Failure, outputs};
 
@@ -59,14 +60,14 @@ impl LiveOutput {
         let mut capture = None;
         if let Some(TraceFile { path, format: TraceFormat::Packets }) = &output.trace {
             require_programs("packets for a .pcap file")?;
-            capture = Some(Capture::create(path).map_err(|error| cannot_write(path, &error))?);
+            capture = Some(Capture::create(path)?);
         }
         Ok(Self { strace: output.strace.clone(), capture })
     }
 
-    /// Fails if the `.pcap` file could not be written, and prints a notice if it has no packets.
+    /// Completes the `.pcap` file, and prints a notice if it has no packets.
     pub fn finish(&self, terminal: &Terminal) -> Result<(), Failure> {
-        let Some(Capture { path, written, .. }) = &self.capture else { return Ok(()) };
+        let Some(Capture { path, file, written }) = &self.capture else { return Ok(()) };
         match &*written.lock().expect("a write does not panic") {
             Err(error) => return Err(cannot_write(path, error)),
             Ok(0) => terminal.notice(&format!(
@@ -75,7 +76,7 @@ impl LiveOutput {
             )),
             Ok(_) => {}
         }
-        Ok(())
+        file.lock().expect("a write does not panic").finish()
     }
 }
 
@@ -100,10 +101,10 @@ impl Tap for LiveOutput {
     }
 }
 
-/// A `.pcap` file. It is unbuffered, so it can be read during the run, and after elara is killed.
+/// A `.pcap` file, and how far it is written.
 struct Capture {
     path: PathBuf,
-    file: Mutex<Box<dyn Write + Send>>,
+    file: Mutex<CaptureFile>,
     /// The number of frames, or the first error.
     written: Mutex<io::Result<u64>>,
 }
@@ -115,8 +116,8 @@ impl fmt::Debug for Capture {
 }
 
 impl Capture {
-    fn create(path: &Path) -> io::Result<Self> {
-        let file = outputs::open_capture(path)?;
+    fn create(path: &Path) -> Result<Self, Failure> {
+        let file = CaptureFile::open(path)?;
         Ok(Self { path: path.to_owned(), file: Mutex::new(file), written: Mutex::new(Ok(0)) })
     }
 
@@ -126,8 +127,7 @@ impl Capture {
         let mut written = self.written.lock().expect("a write does not panic");
         if let Ok(count) = *written {
             let mut file = self.file.lock().expect("a write does not panic");
-            let result = file.write_all(&pcap::record(at, frame)).and_then(|()| file.flush());
-            *written = result.map(|()| count + 1);
+            *written = file.append(&pcap::record(at, frame)).map(|()| count + 1);
         }
     }
 }

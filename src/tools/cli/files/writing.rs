@@ -135,7 +135,13 @@ pub fn check_writable(path: &Path) -> Result<(), Failure> {
 
 /// Checks that the folder of `target` can take its replacement.
 pub fn check_replaceable(target: &Path) -> io::Result<()> {
-    create_replacement(target).and_then(|(temporary, _)| fs::remove_file(temporary))
+    create_unnamed(target).map(drop)
+}
+
+/// Creates a file without a name in the folder of `target`. It ends with this process.
+pub fn create_unnamed(target: &Path) -> io::Result<File> {
+    let (temporary, file) = create_replacement(target)?;
+    fs::remove_file(temporary).map(|()| file)
 }
 
 /// Creates an empty file that is to replace `target`, with its mode and its owner. It is in the
@@ -143,7 +149,7 @@ pub fn check_replaceable(target: &Path) -> io::Result<()> {
 fn create_replacement(target: &Path) -> io::Result<(PathBuf, File)> {
     let old = target.metadata().ok();
     let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
+    options.read(true).write(true).create_new(true);
     // Others could open the file before it gets its mode, and read it later.
     #[cfg(unix)]
     if old.is_some() {

@@ -144,6 +144,10 @@ impl<F: Write + Seek> CaptureWriter<F> {
         Ok(writer)
     }
 
+    pub const fn file(&self) -> &F {
+        &self.file
+    }
+
     fn update_header(&mut self) -> io::Result<()> {
         self.file.seek(SeekFrom::Start(pcap::RESERVED.start as u64))?;
         self.file.write_all(&checksum(&Kind::Packets, self.crc).to_le_bytes())?;

@@ -4,18 +4,15 @@
 //! meanwhile, both must survive, so the output gets another name.
 
 use std::fs::File;
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-
-use elara_report::pcap;
 
 use crate::Failure;
 use crate::files::{self, Destination, StreamedContent};
-use crate::outputs::checksum::{self, CaptureWriter, Existing};
+use crate::outputs::checksum::{self, Existing};
 use crate::outputs::kind::Kind;
 
 /// Why an output must not replace the file at its path, as a clause; `None` if it may.
-fn objection(path: &Path, kind: &Kind) -> Result<Option<String>, Failure> {
+pub(super) fn objection(path: &Path, kind: &Kind) -> Result<Option<String>, Failure> {
     if !path.is_file() || Destination::file(path).is_none() {
         return Ok(None);
     }
@@ -45,8 +42,15 @@ pub fn write(path: &Path, kind: &Kind, content: &str) -> Result<(), Failure> {
 
 /// Like [`write()`], for a document that is written in pieces.
 pub fn stream(path: &Path, kind: &Kind, content: StreamedContent<'_>) -> Result<(), Failure> {
-    let with_checksum: StreamedContent<'_> =
-        &|out| checksum::write(out, kind, kind.syntax(path), content);
+    replace(path, kind, &|out| checksum::write(out, kind, kind.syntax(path), content))
+}
+
+/// Like [`stream`], for a document that has its checksum already.
+pub(super) fn replace(
+    path: &Path,
+    kind: &Kind,
+    with_checksum: StreamedContent<'_>,
+) -> Result<(), Failure> {
     if objection(path, kind)?.is_none() {
         return files::stream_atomically(path, with_checksum);
     }
@@ -66,16 +70,6 @@ pub fn stream(path: &Path, kind: &Kind, content: StreamedContent<'_>) -> Result<
         }
     }
     unreachable!("a folder has fewer files")
-}
-
-/// Begins a packet capture, which can be read while it is written.
-pub fn open_capture(path: &Path) -> io::Result<Box<dyn Write + Send>> {
-    if let Some(file) = Destination::file(path) {
-        return Ok(Box::new(CaptureWriter::new(File::create(file)?)?));
-    }
-    let mut stream = files::open_stream(path)?;
-    stream.write_all(&pcap::header())?;
-    Ok(stream)
 }
 
 #[cfg(test)]
