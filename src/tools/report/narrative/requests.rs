@@ -9,12 +9,12 @@ use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::index::{TraceIndex, TracedOperation};
 use elara_base::trace::{Endpoint, Event, Fact};
-use elara_base::words::{Words, join_list, operations};
+use elara_base::words::{Words, count_of, join_list, operations};
 use elara_run::report::Overview;
 
 use crate::narrative::{NotableEvent, Topic};
 
-/// The number of retries of one request that get a sentence, at most.
+/// The number of retries of one request that get a sentence, at most. The others are counted.
 const RETRIES_MAX: usize = 6;
 
 /// A read or a write of the user.
@@ -134,8 +134,8 @@ impl<'a> UserRequest<'a> {
         }
         push(begin.at, format!("{}: it asks {}", words.sentence(begin), words.node(self.chosen)));
 
-        for retry in self.retries.iter().take(RETRIES_MAX) {
-            push(retry.failed_at, retry.describe(&client, words));
+        for (at, text) in describe_retries(&self.retries, &client, &|node| words.node(node)) {
+            push(at, text);
         }
 
         if let Some((end, _)) = end {
@@ -176,9 +176,25 @@ impl<'a> UserRequest<'a> {
     }
 }
 
+/// The sentences about the retries of a request, each with its time.
+fn describe_retries(
+    retries: &[Retry],
+    client: &str,
+    name: &dyn Fn(NodeId) -> String,
+) -> Vec<(Instant, String)> {
+    let (shown, others) = retries.split_at(retries.len().min(RETRIES_MAX));
+    let mut sentences: Vec<(Instant, String)> =
+        shown.iter().map(|retry| (retry.failed_at, retry.describe(client, name))).collect();
+    if let Some(first) = others.first() {
+        let count = count_of(others.len() as u64, "more time");
+        sentences.push((first.failed_at, format!("{client} goes on to try {count}")));
+    }
+    sentences
+}
+
 impl Retry {
-    fn describe(&self, client: &str, words: &Words<'_>) -> String {
-        let [failed, next] = [self.failed, self.next].map(|node| words.node(node));
+    fn describe(&self, client: &str, name: &dyn Fn(NodeId) -> String) -> String {
+        let [failed, next] = [self.failed, self.next].map(name);
         let reason = match self.reason {
             RetryReason::NotLeader(Some(leader)) if leader == self.next => {
                 return format!("{failed} is not the leader, and redirects {client} to {next}");
@@ -214,4 +230,26 @@ fn reply_of<'a>(index: &TraceIndex<'a>, arrival: &Event) -> Option<&'a Reply> {
         Fact::Replied { reply, .. } => reply.get(),
         _ => None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_retries_without_a_sentence_are_counted() {
+        let last_sentence = |count: u64| {
+            let retry = |number| {
+                let at = Instant::from_nanos(number);
+                let node = NodeId(0);
+                Retry { failed_at: at, at, failed: node, reason: RetryReason::NoAnswer, next: node }
+            };
+            let retries: Vec<Retry> = (1..=count).map(retry).collect();
+            let (at, text) = describe_retries(&retries, "c0", &|_| "n1".to_owned()).pop().unwrap();
+            format!("{}: {text}", at.as_nanos())
+        };
+        assert_eq!(last_sentence(6), "6: n1 does not answer in time, so c0 tries again");
+        assert_eq!(last_sentence(7), "7: c0 goes on to try 1 more time");
+        assert_eq!(last_sentence(20), "7: c0 goes on to try 14 more times");
+    }
 }
