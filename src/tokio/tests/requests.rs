@@ -109,14 +109,14 @@ async fn get(server: &str, key: &Value) -> io::Result<usize> {
     stream.read_to_end(&mut Vec::new()).await
 }
 
+/// The entry of a script in which each key has its own client, 5 ms after that of the last key.
+fn increment(key: u32) -> String {
+    let at = 10 + 5 * key;
+    format!(r#"{{"client": {key}, "at": "{at}ms", "do": "increment", "key": {key}, "value": 1}}"#)
+}
+
 #[test]
 fn the_failing_operation_shows_all_its_attempts_and_none_of_a_concurrent_one() {
-    let increment = |key: u32| {
-        let at = 10 + 5 * key;
-        format!(
-            r#"{{"client": {key}, "at": "{at}ms", "do": "increment", "key": {key}, "value": 1}}"#
-        )
-    };
     let cluster = service(async |_| Ok(()))
         .nodes(1)
         .host("api", async |_| serve_gets().await)
@@ -133,6 +133,29 @@ fn the_failing_operation_shows_all_its_attempts_and_none_of_a_concurrent_one() {
 
     let message = violation_message(&cluster);
     assert_eq!(message.matches("sends `GET /").count(), 4, "{message}");
+}
+
+#[test]
+fn a_pipelined_request_belongs_to_the_operation_that_has_sent_the_one_before() {
+    let cluster = service(async |_| Ok(()))
+        .nodes(1)
+        .host("api", async |_| serve_gets().await)
+        .client(&["increment"], async |_, operation| {
+            let mut stream = TcpStream::connect("api:80").await?;
+            stream.write_all(b"GET /a HTTP/1.1\r\n\r\n").await?;
+            sleep(MILLISECOND).await;
+            let second = format!("GET /b HTTP/1.1\r\nrequest-id: {}\r\n\r\n", operation.key);
+            stream.write_all(second.as_bytes()).await?;
+            stream.read_u8().await.ok();
+            io::Result::Ok(Value::Int(if operation.key == Value::Int(1) { 7 } else { 1 }))
+        })
+        .set("nemesis=[]")
+        .set("network.delay=1ms")
+        .set("duration=1s")
+        .set(format!("workload.script=[{}]", [0, 1].map(increment).join(", ")));
+
+    let message = violation_message(&cluster);
+    assert!(message.contains("sends `GET /b` (request-id: 1)"), "{message}");
 }
 
 #[test]

@@ -24,10 +24,13 @@ struct Handler<'a> {
 }
 
 impl Handler<'_> {
-    /// Ranks it as the sender of a request. Most handlers wait for one response at a time, and they
-    /// forward or repeat a request with its target.
+    /// Ranks it as the sender of a request. The requests of a pipeline have one sender. Otherwise
+    /// most handlers wait for one response at a time, and they forward or repeat a request with its
+    /// target.
     fn likelihood(&self, next: &Exchange<'_>) -> impl Ord + use<> {
         let now = next.request.written.at;
+        let has_pipeline =
+            self.sent.is_some_and(|sent| next.pipelined_after == Some(sent.request.written.number));
         let is_free = self.sent.is_none_or(|sent| {
             let response = sent.response.as_ref().and_then(|response| response.read);
             let end = response.or(sent.given_up.map(|abort| abort.note));
@@ -35,7 +38,7 @@ impl Handler<'_> {
         });
         let has_target = self.sent.or(self.served).is_none_or(|it| it.target == next.target);
         let is_retry = self.sent.is_some_and(|sent| sent.request.text == next.request.text);
-        (is_free, has_target, self.sent.is_none(), is_retry, self.from)
+        (has_pipeline, is_free, has_target, self.sent.is_none(), is_retry, self.from)
     }
 }
 
