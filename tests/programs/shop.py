@@ -21,6 +21,9 @@ def connect():
 
 def place(sql, cart):
     sql.execute("BEGIN")
+    if BUG == "double-begin":
+        # As if the driver had sent the first one, which does no harm.
+        sql.execute("BEGIN")
     sql.execute("INSERT INTO orders VALUES (%s, %s)", [str(uuid.uuid4()), cart])
     if BUG == "raw-begin" and cart == 50:
         # As if the handler were cancelled.

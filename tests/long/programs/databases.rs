@@ -2,6 +2,7 @@
 
 use elara_run::options::RunOptions;
 use serde_json::{Value, json};
+use support::crash_test::CrashFolder;
 use support::needs;
 
 use crate::programs::notices::{RUN, folder};
@@ -9,9 +10,9 @@ use crate::programs::{parse, run_with};
 
 const PSQL: &str = "/usr/lib/postgresql/*/bin/psql -h db -U postgres -At";
 
-/// The steps of the shop with this bug, in one line. `orders` has the time in milliseconds of each
-/// cart. A pause that harms no order comes before them all.
-fn steps(bug: &str, orders: &[(u32, u32)], faults: &[Value], options: &str) -> String {
+/// A folder with the scenario of the shop with this bug. `orders` has the time in milliseconds of
+/// each cart. A pause that harms no order comes before them all.
+fn shop(bug: &str, orders: &[(u32, u32)], faults: &[Value]) -> CrashFolder {
     needs::tool("psql");
     let schema = "CREATE TABLE orders (id text, cart int); CREATE TABLE stock AS SELECT 100 units";
     let sum = "SELECT units + (SELECT count(*) FROM orders) FROM stock";
@@ -39,8 +40,12 @@ fn steps(bug: &str, orders: &[(u32, u32)], faults: &[Value], options: &str) -> S
     }));
     folder.write("shop.py", include_str!("../../programs/shop.py"));
     folder.write("client.py", include_str!("../../../scenarios/servers/application/client.py"));
+    folder
+}
 
-    let report = folder.expect(1, &format!("{RUN} {options}"));
+/// The steps of the failure of that [`shop`], in one line.
+fn steps(bug: &str, orders: &[(u32, u32)], faults: &[Value], options: &str) -> String {
+    let report = shop(bug, orders, faults).expect(1, &format!("{RUN} {options}"));
     let report = report.split_whitespace().collect::<Vec<_>>().join(" ");
     report.split_once(" 1. ").unwrap_or_else(|| panic!("{report}")).1.to_owned()
 }
@@ -102,6 +107,11 @@ fn a_transaction_inside_another_shows_the_begin_that_was_left_open() {
     let steps = steps("raw-begin", &orders, &[], ignore);
     assert_steps(&steps, &parts);
     assert!(steps.contains("db1 commits both") && steps.contains("gives up the check"), "{steps}");
+}
+
+#[test]
+fn a_second_begin_before_the_first_write_is_harmless() {
+    shop("double-begin", &[(300, 1), (500, 2)], &[]).expect(0, RUN);
 }
 
 /// Logs in piece by piece, so that a packet begins with the password, and then fails.

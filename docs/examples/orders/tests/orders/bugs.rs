@@ -51,11 +51,11 @@ fn an_order_is_marked_but_never_charged() {
 
 #[test]
 fn a_cancelled_handler_leaves_its_transaction_open() {
-    let begin = r#"{"message":"tcp-data","of":"n1","nth":2}"#;
-    let cancel = format!(r#"{{"at":"100ms","cancel":"n1","nth":0,"upon":{begin}}}"#);
+    let insert = r#"{"message":"tcp-data","of":"n1","nth":4}"#;
+    let cancel = format!(r#"{{"at":"100ms","cancel":"n1","nth":0,"upon":{insert}}}"#);
     let cluster = planted("raw-begin", &[("100ms", 0), ("300ms", 0), ("500ms", 0)], &cancel);
     expect_steps(
         &cluster,
-        &["already a transaction", "`BEGIN`", "drops the handler", "still open"],
+        &["already a transaction", "INSERT INTO orders", "drops the handler", "still open"],
     );
 }
