@@ -18,6 +18,7 @@ mod attributes;
 mod change;
 mod durable;
 mod image;
+mod links;
 mod paths;
 #[cfg(test)]
 mod tests;
@@ -71,6 +72,8 @@ struct Directory {
 #[derive(Clone, Debug)]
 pub struct FileTree {
     inodes: Vec<Inode>,
+    /// For each inode, the number of names in the cache that lead to it.
+    name_counts: Vec<u32>,
     /// The attributes of the inodes that have some.
     attributes: SortedMap<InodeId, Box<[u8]>>,
     attribute_changes: Vec<AttributeChange>,
@@ -85,6 +88,7 @@ impl Default for FileTree {
     fn default() -> Self {
         Self {
             inodes: vec![Inode::Directory(Directory::default())],
+            name_counts: vec![0],
             attributes: SortedMap::new(),
             attribute_changes: Vec::new(),
             free: Vec::new(),
@@ -141,17 +145,8 @@ impl FileTree {
 
     /// The total size, in bytes, of all files that have a name.
     pub fn used_bytes(&self) -> u64 {
-        let entries = self.directories().flat_map(|(_, directory)| directory.cached.values());
-        let mut named: Vec<_> = entries.map(|&entry| self.follow(entry)).collect();
-        // A file with several names counts once.
-        named.sort_unstable();
-        named.dedup();
-
-        let size = |inode: &InodeId| match &self.inodes[inode.0 as usize] {
-            Inode::File(content) => content.bytes().len() as u64,
-            _ => 0,
-        };
-        named.iter().map(size).sum()
+        let named = self.files().filter(|(id, _)| self.name_counts[id.0 as usize] > 0);
+        named.map(|(_, content)| content.bytes().len() as u64).sum()
     }
 
     /// A path of a file or a directory; empty if it has no name.
@@ -274,11 +269,10 @@ impl FileTree {
             None => Inode::Directory(Directory::default()),
         });
 
-        let Directory { cached, platter } = self.directory_mut(location.directory);
-        for names in [cached, platter] {
-            let before = set_name(names, location.name, Some(id));
-            assert!(before.is_none(), "the name was never used");
-        }
+        let EntryLocation { directory, name } = location;
+        let cached = self.set_cached_name(directory, name, Some(id));
+        let durable = set_name(&mut self.directory_mut(directory).platter, name, Some(id));
+        assert!(cached.is_none() && durable.is_none(), "the name was never used");
         id
     }
 
@@ -294,6 +288,7 @@ impl FileTree {
             return free;
         }
         self.inodes.push(inode);
+        self.name_counts.push(0);
         InodeId(u32::try_from(self.inodes.len() - 1).expect("fewer than 2^32 files"))
     }
 
@@ -381,8 +376,7 @@ impl FileTree {
     /// Applies a change to the cache. It is pending from now on.
     pub fn apply(&mut self, change: DirectoryChange) {
         for entry in &change.names {
-            let names = &mut self.directory_mut(entry.directory).cached;
-            let before = set_name(names, &entry.name, entry.after);
+            let before = self.set_cached_name(entry.directory, &entry.name, entry.after);
             assert!(before == entry.before, "no name has changed since the plan");
         }
 
@@ -409,8 +403,7 @@ impl FileTree {
     pub fn undo(&mut self) {
         let change = self.pending.pop().expect("a change that is undone was pending");
         for entry in change.names.iter().rev() {
-            let names = &mut self.directory_mut(entry.directory).cached;
-            let after = set_name(names, &entry.name, entry.before);
+            let after = self.set_cached_name(entry.directory, &entry.name, entry.before);
             assert!(after == entry.after, "changes are undone in reverse order");
         }
         // If the change has created an inode, that is now garbage.
@@ -454,6 +447,7 @@ impl FileTree {
                 self.free.push(InodeId(index as u32));
             }
         }
+        self.count_names();
         self.unlinked = 0;
     }
 

@@ -91,6 +91,7 @@ impl FileTree {
                 directory.cached.clone_from(&directory.platter);
             }
         }
+        self.count_names();
         // Any inode may have lost its name, so this makes a garbage collection due.
         self.unlinked = self.inodes.len();
     }

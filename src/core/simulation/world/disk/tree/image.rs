@@ -24,7 +24,15 @@ impl DiskImage {
     /// The bytes from which [`from_bytes`](Self::from_bytes) makes an equal image.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        let FileTree { inodes, attributes, attribute_changes, free, pending, unlinked } = &*self.0;
+        let FileTree {
+            inodes,
+            attributes,
+            attribute_changes,
+            free,
+            pending,
+            unlinked,
+            name_counts: _,
+        } = &*self.0;
         assert!(attribute_changes.is_empty() && pending.is_empty(), "an image is durable");
         let mut writer = Writer::default();
 
@@ -55,14 +63,17 @@ impl DiskImage {
         let inodes = reader.list(Reader::inode)?;
         let attributes = reader.list(|reader| Some((reader.id()?, reader.bytes()?.into())))?;
 
-        let tree = FileTree {
+        let mut tree = FileTree {
             inodes,
             attributes: attributes.into_iter().collect(),
             free: reader.list(Reader::id)?,
             unlinked: reader.number()?,
             ..FileTree::default()
         };
-        reader.rest.is_empty().then(|| Self(Arc::new(tree)))
+        reader.rest.is_empty().then(|| {
+            tree.count_names();
+            Self(Arc::new(tree))
+        })
     }
 }
 

@@ -1,9 +1,8 @@
-//! Walks of the whole tree: the paths of all inodes that a power failure could leave, link counts,
-//! and a digest of the cache.
+//! Walks of the whole tree: the paths of all inodes that a power failure could leave, and a digest
+//! of the cache.
 
 use std::hash::{Hash, Hasher};
 
-use elara_base::node::layout::{OUTSIDE, REMOVED};
 use elara_base::primitives::digest::Digest;
 
 use crate::world::disk::tree::{Directory, FileTree, InodeId, ROOT};
@@ -84,23 +83,6 @@ impl FileTree {
             }
         }
         LastPaths { names }
-    }
-
-    /// The link count of an inode in the cache. The directories with reserved names do not count.
-    pub fn links(&self, inode: InodeId) -> usize {
-        let entries = self.directories().flat_map(|(_, directory)| directory.cached.values());
-        let names = entries.filter(|entry| self.follow(**entry) == inode).count();
-        if !self.is_directory(inode) || (names == 0 && inode != ROOT) {
-            return names;
-        }
-
-        let mut subdirectories = 0;
-        for (name, &entry) in &self.directory(inode).cached {
-            if self.is_directory(entry) && ![OUTSIDE, REMOVED].contains(&&**name) {
-                subdirectories += 1;
-            }
-        }
-        2 + subdirectories
     }
 
     /// A digest of the names, inode numbers, attributes and bytes in the cache.

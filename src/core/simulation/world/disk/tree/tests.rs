@@ -1,5 +1,7 @@
 //! Names in directories: pending, durable, and after a power failure.
 
+use proptest::prelude::*;
+
 use super::*;
 
 fn create(tree: &mut FileTree, path: &str) -> InodeId {
@@ -160,4 +162,34 @@ fn a_synced_rename_of_a_directory_includes_the_earlier_ones() {
     rename(&mut tree, "a", "b/a");
     tree.sync(inner);
     assert_eq!(survivors(&mut tree, &[]), ["b"]);
+}
+
+proptest! {
+    #[test]
+    fn the_kept_numbers_of_names_are_those_of_a_full_count(
+        steps in prop::collection::vec((0..10, 0..5_usize, 0..5_usize), 0..40),
+    ) {
+        let paths = ["a", "b", "c", "a/b", "b/c"];
+        let mut tree = FileTree::default();
+        for (step, one, other) in steps {
+            let (path, other) = (paths[one], paths[other]);
+            let file = tree.locate(other).ok().and_then(|location| tree.look_up(location));
+            match (step, tree.locate_unused(path), file.filter(|it| !tree.is_directory(*it))) {
+                (0, Ok(location), _) => _ = tree.create_file(location),
+                (1, Ok(location), _) => _ = tree.create_directory(location),
+                (2, Ok(location), Some(file)) => tree.create_link(location, file),
+                (3, ..) => _ = tree.plan_rename(other, path).map(|it| it.map(|it| tree.apply(it))),
+                (4, ..) => _ = tree.plan_exchange(other, path).map(|it| it.map(|it| tree.apply(it))),
+                (5, ..) => _ = tree.plan_remove(path).map(|change| tree.apply(change)),
+                (6, ..) if !tree.pending().is_empty() => tree.undo(),
+                (7, ..) => tree.lose_cache(|change| change.subject().0 as usize % 3 != one),
+                (8, ..) => tree.collect_garbage([].into_iter()),
+                _ => {}
+            }
+
+            let kept = tree.name_counts.clone();
+            tree.count_names();
+            prop_assert_eq!(&kept, &tree.name_counts);
+        }
+    }
 }
