@@ -9,6 +9,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
+use elara::run::{RunOptions, run_on};
 use elara_tokio::{Operation, Value};
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
@@ -55,7 +56,16 @@ fn cluster(syncs: bool) -> elara_tokio::Cluster {
 
 #[test]
 fn no_write_is_lost() {
-    cluster(true).expect_ok(1..=4);
+    cluster(true).expect_ok(1..=20);
+}
+
+#[test]
+fn those_seeds_find_a_missing_sync() {
+    let cluster = cluster(false);
+    assert!((1..=20).any(|seed| {
+        let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+        run_on(&cluster, &cluster.scenario(), &options).expect("it is valid").fails()
+    }));
 }
 
 #[test]
