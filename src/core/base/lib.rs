@@ -10,9 +10,7 @@ pub mod command_line;
 pub mod figure;
 pub mod history;
 pub mod node;
+pub mod profile;
 pub mod system;
 pub mod trace;
 pub mod words;
-
-/// Whether this crate is optimised. Runs spend much of their time in it.
-pub const IS_OPTIMISED: bool = !matches!(env!("ELARA_OPT_LEVEL").as_bytes(), b"0");

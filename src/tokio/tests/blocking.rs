@@ -209,7 +209,7 @@ fn each_thread_has_its_own_thread_locals_and_id_as_in_tokio() {
     let cluster = scripted(async move |_| {
         let seen = threads_of_jobs().await;
         assert!(seen.iter().zip(&expected).all(|(one, other)| one[0] == other[0]), "{seen:?}");
-        assert_eq!(BTreeSet::from_iter(seen.iter().map(|it| &it[1])).len(), 4);
+        assert_eq!(seen.iter().map(|it| &it[1]).collect::<BTreeSet<_>>().len(), 4);
         Ok(())
     });
     cluster.expect_ok(1..=3);

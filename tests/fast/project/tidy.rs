@@ -18,6 +18,7 @@ const IMPORTS: &[(&str, &str)] = &[
     ("base/claim", "primitives"),
     ("base/command_line", ""),
     ("base/history", "primitives"),
+    ("base/profile", ""),
     ("base/node", "primitives claim history"),
     ("base/system", "primitives history"),
     ("base/trace", "primitives claim history node"),
@@ -37,8 +38,8 @@ const IMPORTS: &[(&str, &str)] = &[
     ),
     (
         "explore",
-        "primitives claim command_line history node system trace words world client plan checkers \
-         outcome",
+        "primitives claim command_line history node profile system trace words world client plan \
+         checkers outcome",
     ),
     (
         "report",
@@ -83,7 +84,7 @@ fn imports_point_down_the_table_only() {
         let shown = path.display();
         let Some((module, allowed)) = IMPORTS.iter().find(|(module, _)| is_in(&path, module))
         else {
-            if is_in(&path, "base") && !is_in(&path, "base/lib") {
+            if is_in(&path, "base") && !is_in(&path, "base/lib") && !path.ends_with("build.rs") {
                 problems.push(format!("{shown}: its module has no row in the import table"));
             }
             continue;
@@ -214,7 +215,7 @@ fn patterns_know_only_the_primitives() {
 fn deterministic_crates_use_nothing_that_is_banned() {
     let mut problems = Vec::new();
     for (path, text) in product() {
-        if !DETERMINISTIC.iter().any(|module| is_in(&path, module)) {
+        if !DETERMINISTIC.iter().any(|module| is_in(&path, module)) || path.ends_with("build.rs") {
             continue;
         }
 

@@ -22,11 +22,13 @@ const KEPT_BYTES: usize = 32 << 10;
 /// The size of a set of signals in the kernel.
 const MASK_BYTES: c_long = 8;
 
+type Code = corosensei::Coroutine<(), (), (), RestOfStack>;
+
 /// The code of one thread.
 #[derive(Default)]
 pub(super) struct Coroutine {
     /// Set while the code is suspended. It is never unwound, because that would run destructors.
-    suspended: Cell<Option<ManuallyDrop<corosensei::Coroutine<(), (), (), RestOfStack>>>>,
+    suspended: Cell<Option<ManuallyDrop<Code>>>,
     /// Set from the start of the code until it returns.
     yielder: Cell<Option<NonNull<Yielder<(), ()>>>>,
     thread_pointer: Cell<usize>,
@@ -69,8 +71,7 @@ impl Coroutine {
 
         // SAFETY: this call lasts until `main` has returned, and zeros are a valid set of signals.
         unsafe {
-            let main =
-                corosensei::Coroutine::with_stack_unchecked(RestOfStack { base, limit }, main);
+            let main = Code::with_stack_unchecked(RestOfStack { base, limit }, main);
             self.suspended.set(Some(ManuallyDrop::new(main)));
 
             let mut mask = mem::zeroed();
@@ -147,7 +148,7 @@ unsafe fn set_thread_pointer(pointer: usize) {
     const HWCAP2_FSGSBASE: libc::c_ulong = 2;
     const ARCH_SET_FS: c_long = 0x1002;
 
-    // SAFETY: the caller says so. Linux allows the instruction since version 5.9; valgrind does not.
+    // SAFETY: the caller says so. Linux before 5.9 and valgrind do not allow the instruction.
     unsafe {
         if libc::getauxval(libc::AT_HWCAP2) & HWCAP2_FSGSBASE == 0 {
             execute(libc::SYS_arch_prctl, &[ARCH_SET_FS, pointer as c_long]);

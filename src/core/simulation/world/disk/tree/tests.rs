@@ -179,7 +179,9 @@ proptest! {
                 (1, Ok(location), _) => _ = tree.create_directory(location),
                 (2, Ok(location), Some(file)) => tree.create_link(location, file),
                 (3, ..) => _ = tree.plan_rename(other, path).map(|it| it.map(|it| tree.apply(it))),
-                (4, ..) => _ = tree.plan_exchange(other, path).map(|it| it.map(|it| tree.apply(it))),
+                (4, ..) => {
+                    _ = tree.plan_exchange(other, path).map(|it| it.map(|it| tree.apply(it)));
+                }
                 (5, ..) => _ = tree.plan_remove(path).map(|change| tree.apply(change)),
                 (6, ..) if !tree.pending().is_empty() => tree.undo(),
                 (7, ..) => tree.lose_cache(|change| change.subject().0 as usize % 3 != one),
