@@ -17,6 +17,7 @@ use std::{mem, ptr};
 use libc::{c_int, c_long, c_void, pthread_attr_t, pthread_t, timespec};
 
 use super::coroutine::Coroutine;
+use super::memory::copy::stacks::with_new_stack;
 use super::seccomp::{execute, launch, with_errno};
 use super::{counter, fail_with_errno, length_of_wait, note_stack, posix, refuses, timespec_of};
 use crate::other_runs::{GracePeriod, count_wake, wake_count};
@@ -48,6 +49,11 @@ overrides! {
         thread: *mut pthread_t, attributes: *const pthread_attr_t, start: Start,
         argument: *mut c_void
     ) -> c_int {
+        // SAFETY: these are the caller's arguments.
+        if let Some(attributes) = unsafe { with_new_stack(attributes) } {
+            // SAFETY: the same, but for the stack.
+            return unsafe { pthread_create(thread, &raw const attributes, start, argument) };
+        }
         match posix().and_then(|posix| Some((posix, posix.thread_prologue()?))) {
             Some((posix, prologue)) => {
                 let launch = Launch { prologue, start, argument };

@@ -1,6 +1,8 @@
 //! A copy of this process, made by `fork`. It has only the calling thread, none of the open files,
 //! and no output. It answers through [`SharedWords`], which needs no system call.
 
+pub(in crate::overrides) mod stacks;
+
 use std::fs::{self, File};
 use std::ops::Deref;
 use std::os::fd::{AsRawFd, IntoRawFd};
@@ -37,6 +39,7 @@ pub(crate) fn start(main: impl FnOnce(InCopy)) -> io::Result<Child> {
         -1 => Err(io::Error::last_os_error()),
         0 => {
             let proof = InCopy(());
+            stacks::keep_those_of_parent(proof);
             _ = catch_unwind(AssertUnwindSafe(|| detach().map(|()| main(proof))));
             proof.exit()
         }
