@@ -45,7 +45,7 @@ const PANICS_SHOWN: usize = 3;
 const EXIT_CODE: i32 = 1;
 
 /// Why a run cannot go on.
-pub(crate) enum Fatality {
+pub(crate) enum FatalError {
     Hang,
     Growth,
     StackOverflow,
@@ -56,7 +56,7 @@ pub(crate) enum Fatality {
     Stated(String),
 }
 
-impl fmt::Display for Fatality {
+impl fmt::Display for FatalError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Hang => write!(
@@ -96,7 +96,7 @@ pub(crate) struct Watch {
     waiter: Thread,
     runner: OnceLock<ThreadId>,
     has_ended: AtomicBool,
-    fatality: OnceLock<Fatality>,
+    fatal_error: OnceLock<FatalError>,
     activity: OnceLock<Activity>,
     backtrace: OnceLock<Backtrace>,
 }
@@ -122,7 +122,7 @@ impl Watch {
             waiter: thread::current(),
             runner: OnceLock::new(),
             has_ended: AtomicBool::new(false),
-            fatality: OnceLock::new(),
+            fatal_error: OnceLock::new(),
             activity: OnceLock::new(),
             backtrace: OnceLock::new(),
         }
@@ -142,8 +142,8 @@ impl Watch {
     pub fn wait(&self, sandbox: &Sandbox<'_>) {
         let mut stall = Stall::default();
         while !self.has_ended.load(Ordering::Acquire) {
-            if let Some(fatality) = self.fatality.get() {
-                self.report(fatality, sandbox);
+            if let Some(fatal_error) = self.fatal_error.get() {
+                self.report(fatal_error, sandbox);
             }
 
             thread::park_timeout(CHECK_PERIOD);
@@ -151,8 +151,8 @@ impl Watch {
             if self.requests.serve() {
                 continue;
             }
-            if let Some(fatality) = stall.check(self.progress.load(Ordering::Relaxed))
-                && self.fatality.set(fatality).is_ok()
+            if let Some(fatal_error) = stall.check(self.progress.load(Ordering::Relaxed))
+                && self.fatal_error.set(fatal_error).is_ok()
             {
                 overrides::interrupt(*self.runner.get().expect("it has begun a turn"));
             }
@@ -161,7 +161,7 @@ impl Watch {
 
     /// Prints the report, and ends the process. The seed comes first, because the rest does more
     /// work in a process that may be damaged.
-    fn report(&self, fatality: &Fatality, sandbox: &Sandbox<'_>) -> ! {
+    fn report(&self, fatal_error: &FatalError, sandbox: &Sandbox<'_>) -> ! {
         // Several runs may fail at once. The first one reports.
         static REPORTING: Mutex<()> = Mutex::new(());
         let _lock = REPORTING.lock();
@@ -171,7 +171,7 @@ impl Watch {
         let mut print = |text: String| _ = output.write_all((text + "\n").as_bytes());
         let activity = wait_for(&self.activity);
         let subject = Subject { activity, node_names: sandbox.node_names };
-        print(format!("\nerror: with seed {}, {subject} {fatality}", sandbox.seed));
+        print(format!("\nerror: with seed {}, {subject} {fatal_error}", sandbox.seed));
 
         for panic in activity.iter().flat_map(|activity| &activity.panics).take(PANICS_SHOWN) {
             print(format!("It had {panic}"));
@@ -180,7 +180,7 @@ impl Watch {
         if sandbox.is_service {
             print(TRACED.to_owned());
         }
-        print((sandbox.last_words)());
+        print((sandbox.save_for_replay)());
 
         let backtrace = activity.and_then(|_| wait_for(&self.backtrace));
         let frames = backtrace.map(|all| own_frames(&all.to_string())).unwrap_or_default();
@@ -224,7 +224,7 @@ struct Stall {
 
 impl Stall {
     /// Takes the run's progress at one check, and returns the reason if it is stuck.
-    fn check(&mut self, progress: u64) -> Option<Fatality> {
+    fn check(&mut self, progress: u64) -> Option<FatalError> {
         let is_in_turn = progress % 2 == 1;
         if !is_in_turn || progress != self.progress {
             *self = Self { progress, ..Self::default() };
@@ -244,10 +244,10 @@ impl Stall {
         self.checks += 1;
 
         if self.checks >= CHECKS_MAX {
-            return Some(Fatality::Hang);
+            return Some(FatalError::Hang);
         }
         let has_grown = bytes.saturating_sub(self.first_bytes) >= GROWTH_GIB_MAX << 30;
-        (has_grown && self.checks >= GROWTH_CHECKS_MIN).then_some(Fatality::Growth)
+        (has_grown && self.checks >= GROWTH_CHECKS_MIN).then_some(FatalError::Growth)
     }
 }
 
@@ -302,10 +302,10 @@ impl Run<'_> {
     /// Stops the thread of the run for good, and has the waiting thread report why. It may be
     /// called in a signal handler, so it allocates only when the activity is noted. If the running
     /// thread crashes after the end of its node's process, only that thread stops.
-    pub(crate) fn stop(&self, fatality: Fatality) -> ! {
+    pub(crate) fn stop(&self, fatal_error: FatalError) -> ! {
         // After one thread has called `exit`, Rust would block each other that ends the process.
         // The interrupt of a hang is no crash.
-        if !matches!(fatality, Fatality::Stated(_)) && self.watch.fatality.get().is_none() {
+        if !matches!(fatal_error, FatalError::Stated(_)) && self.watch.fatal_error.get().is_none() {
             overrides::threads::exit_if_process_has_ended();
         }
 
@@ -315,7 +315,7 @@ impl Run<'_> {
         let at = turn.map_or(Instant::ZERO, |turn| turns.clock_of(turn.node).1);
 
         // After an interrupt, the watch has its own reason already.
-        _ = watch.fatality.set(fatality);
+        _ = watch.fatal_error.set(fatal_error);
         let is_first =
             watch.activity.set(Activity { turn, at, panics: turns.take_panics() }).is_ok();
 
@@ -338,7 +338,7 @@ impl Run<'_> {
 /// Ends the process, because the running code has made a call that cannot return. `predicate` says
 /// what it does, as in ``calls `exit` ``.
 pub fn end_process(predicate: &str) -> ! {
-    on_run(|run| run.stop(Fatality::Stated(predicate.to_owned())));
+    on_run(|run| run.stop(FatalError::Stated(predicate.to_owned())));
     _ = writeln!(io::stderr(), "error: a node {predicate}");
     process::abort()
 }

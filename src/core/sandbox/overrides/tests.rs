@@ -16,14 +16,14 @@ fn in_node<T: Send>(seed: u64, code: impl FnOnce() -> T + Send) -> T {
 fn in_service<T: Send>(code: impl FnOnce() -> T + Send) -> (T, Option<Escape>) {
     assert!(crate::can_guard(), "this test needs seccomp");
     in_turn(1, true, || {
-        let (result, conduct) = confined(Runtime { end_turn: |_| (), posix: None }, code);
-        (result, conduct.escape.map(|site| site.escape))
+        let (result, report) = confined(Runtime { end_turn: |_| (), posix: None }, code);
+        (result, report.escape.map(|site| site.escape))
     })
 }
 
 fn in_turn<T: Send>(seed: u64, is_service: bool, code: impl FnOnce() -> T + Send) -> T {
     let sandbox =
-        Sandbox { seed, node_names: &[], fixtures: &[], is_service, last_words: &String::new };
+        Sandbox { seed, node_names: &[], fixtures: &[], is_service, save_for_replay: &String::new };
     let mut result = None;
     let run = || {
         let _turn = turn::begin_auxiliary(NodeId(0));

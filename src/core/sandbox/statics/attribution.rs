@@ -108,13 +108,13 @@ pub fn attribute(
     run: &mut dyn FnMut(),
     run_seed: &mut dyn FnMut(u64),
 ) -> Findings {
-    let mut inquiry = Inquiry::of(&changes.suspects, changes.switches, run);
-    if inquiry.changed.is_empty() && inquiry.followed.is_empty() {
+    let mut experiments = Experiments::of(&changes.suspects, changes.switches, run);
+    if experiments.changed.is_empty() && experiments.followed.is_empty() {
         return Findings::default();
     }
 
     let mut others: Vec<_> = (0..own_count()).filter(|id| !is_declared(&all()[*id].name)).collect();
-    let found = [&inquiry.changed, &inquiry.followed, &inquiry.needed];
+    let found = [&experiments.changed, &experiments.followed, &experiments.needed];
     others.retain(|id| !found.iter().any(|ids| ids.contains(id)));
     if !others.is_empty() {
         #[expect(clippy::disallowed_types, reason = "it limits only the length of a message")]
@@ -124,9 +124,9 @@ pub fn attribute(
         };
         let seeds = || (1..=SEEDS_MAX).take_while(is_affordable);
         let outcome = in_copy(Treatment::Reset, &others, &mut || seeds().for_each(&mut *run_seed));
-        inquiry.changed.extend(outcome.changed);
+        experiments.changed.extend(outcome.changed);
     }
-    Findings { changed: names_of(&inquiry.changed), followed: names_of(&inquiry.followed) }
+    Findings { changed: names_of(&experiments.changed), followed: names_of(&experiments.followed) }
 }
 
 /// The statics of the user and of published crates in which the nodes keep state, whether they are
@@ -139,8 +139,8 @@ pub fn changed_in_any_crate(changes: &Changes, run: &mut dyn FnMut()) -> Vec<&'s
 
     ids.retain(|id| !in_each_run.contains(id));
     let suspects: Vec<_> = ids.into_iter().map(|id| suspect(id, false)).collect();
-    let inquiry = Inquiry::of(&suspects, changes.switches, run);
-    names_of(&[in_each_run, inquiry.changed, inquiry.followed].concat())
+    let experiments = Experiments::of(&suspects, changes.switches, run);
+    names_of(&[in_each_run, experiments.changed, experiments.followed].concat())
 }
 
 /// LLVM may have split one static into several.
@@ -155,7 +155,7 @@ fn names_of(ids: &[usize]) -> Vec<&'static str> {
 }
 
 /// The experiments with one run, and their results so far.
-struct Inquiry<'a> {
+struct Experiments<'a> {
     run: &'a mut dyn FnMut(),
     /// The length of the real run.
     switches: u64,
@@ -165,41 +165,42 @@ struct Inquiry<'a> {
     needed: Vec<usize>,
 }
 
-impl<'a> Inquiry<'a> {
+impl<'a> Experiments<'a> {
     fn of(suspects: &[Suspect], switches: u64, run: &'a mut dyn FnMut()) -> Self {
-        let mut inquiry =
+        let mut experiments =
             Self { run, switches, changed: Vec::new(), followed: Vec::new(), needed: Vec::new() };
         let mut open: Vec<_> = suspects.iter().map(|suspect| suspect.id).collect();
         let in_run = suspects.iter().filter(|suspect| suspect.has_changed_in_run);
         let in_run: Vec<_> = in_run.map(|suspect| suspect.id).collect();
 
         if !in_run.is_empty() {
-            let mut outcome = in_copy(Treatment::None, &in_run, inquiry.run);
+            let mut outcome = in_copy(Treatment::None, &in_run, experiments.run);
             for delay in RETRY_DELAYS {
                 if outcome.switches.is_some() || !outcome.changed.is_empty() {
                     break;
                 }
                 thread::sleep(delay);
-                outcome = in_copy(Treatment::None, &in_run, inquiry.run);
+                outcome = in_copy(Treatment::None, &in_run, experiments.run);
             }
             if outcome.switches.is_none() {
                 // Without any evidence, nothing can clear the nodes.
-                inquiry.changed = if outcome.changed.is_empty() { in_run } else { outcome.changed };
-                return inquiry;
+                experiments.changed =
+                    if outcome.changed.is_empty() { in_run } else { outcome.changed };
+                return experiments;
             }
-            inquiry.changed = outcome.changed;
+            experiments.changed = outcome.changed;
         }
 
-        open.retain(|id| !inquiry.changed.contains(id) && !all()[*id].place.is_thread_local());
+        open.retain(|id| !experiments.changed.contains(id) && !all()[*id].place.is_thread_local());
         let (recent, earlier): (Vec<_>, Vec<_>) = open.iter().partition(|id| in_run.contains(id));
-        inquiry.reset(Treatment::Undo, &recent);
+        experiments.reset(Treatment::Undo, &recent);
         // The nodes read these, and some thread has changed them meanwhile.
-        inquiry.changed.append(&mut inquiry.needed);
-        inquiry.reset(Treatment::Reset, &earlier);
+        experiments.changed.append(&mut experiments.needed);
+        experiments.reset(Treatment::Reset, &earlier);
 
-        open.retain(|id| !inquiry.changed.contains(id) && !heap_pointers(*id).is_empty());
-        inquiry.poison(&open);
-        inquiry
+        open.retain(|id| !experiments.changed.contains(id) && !heap_pointers(*id).is_empty());
+        experiments.poison(&open);
+        experiments
     }
 
     /// If a reset alters the run, it may keep the nodes from reaching the other statics. Each half
