@@ -1,43 +1,52 @@
-//! Runs the same services in elara, turmoil and madsim, and compares their processor time.
+//! Makes one measurement of a service in elara or turmoil, and prints the number of its operations.
+//! The scripts `services` and `instructions` in `tests/benchmarks/speed` take its cost.
 //!
-//! All have delays of 0.5 to 2 ms and no faults, and turmoil keeps its default tick of 1 ms.
-//!
-//! Without arguments, this prints the table of `docs/guides/tokio-services.md`. The ratios differ
-//! from machine to machine, so none of them fails this program. With arguments, it makes one
-//! measurement and prints the number of its operations: for that table, and for
-//! `tests/benchmarks/speed/instructions`, which guards the cost.
+//! Networks have delays of 0.5 to 2 ms and no faults, and turmoil keeps its default tick of 1 ms.
 
+#![allow(clippy::duplicate_mod, reason = "the same source is compiled for each side")]
+
+mod disk;
 mod raft;
 mod shapes;
 mod store;
-mod table;
 
 use std::time::Duration;
 
-use elara::run::{RunOptions, RunVerdict, run_on};
+use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
+use elara::scenario::Scenario;
 use elara_tokio::Cluster;
 
 use crate::shapes::{Runs, Shape};
 
-const USAGE: &str = "usage: versus-turmoil [turmoil|elara|elara-checked SHAPE SEEDS MILLISECONDS]";
+const USAGE: &str = "usage: versus-turmoil turmoil SHAPE SEEDS MILLISECONDS
+       versus-turmoil (elara|unchanged)[-checked] SHAPE SEEDS MILLISECONDS
+       versus-turmoil (elara|unchanged) (journal|blocking-journal|small-files|empty-jobs) SEEDS
+`elara` uses the types of `elara_tokio`, and `unchanged` those of tokio.";
 
 fn main() {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [simulator, shape, seeds, millis] = &arguments[..] else {
-        assert!(arguments.is_empty(), "{USAGE}");
-        return table::print();
-    };
+    let arguments: Vec<&str> = std::env::args().skip(1).map(|word| &*word.leak()).collect();
+    match arguments[..] {
+        [side @ ("elara" | "unchanged"), work, seeds] => {
+            disk::run(work, side == "unchanged", seeds.parse().expect(USAGE));
+        }
+        [side, shape, seeds, millis] => run_service(side, shape, Runs::parse(seeds, millis)),
+        _ => panic!("{USAGE}"),
+    }
+}
 
-    let runs @ Runs { length, .. } = Runs::parse(seeds, millis);
-    let is_checked = simulator == "elara-checked";
-    match (simulator.as_str(), shape.as_str()) {
+fn run_service(side: &str, shape: &str, runs @ Runs { length, .. }: Runs) {
+    let is_checked = side.ends_with("-checked");
+    match (side.trim_end_matches("-checked"), shape) {
         ("turmoil", "openraft") => runs.print_operations(|seed| raft::run_turmoil(seed, length)),
         ("turmoil", _) => {
             runs.print_operations(|seed| store::run_turmoil(Shape::named(shape), seed, length));
         }
-        ("elara" | "elara-checked", "openraft") => run_elara(raft::cluster(), is_checked, runs),
-        ("elara" | "elara-checked", _) => {
-            run_elara(store::cluster(Shape::named(shape)), is_checked, runs);
+        ("elara", "openraft") => run_elara(raft::cluster(), is_checked, runs),
+        ("elara", _) => {
+            run_elara(store::on_elara::cluster::cluster(Shape::named(shape)), is_checked, runs);
+        }
+        ("unchanged", _) => {
+            run_elara(store::unchanged::cluster::cluster(Shape::named(shape)), is_checked, runs);
         }
         _ => panic!("{USAGE}"),
     }
@@ -56,12 +65,14 @@ fn run_elara<S: 'static>(cluster: Cluster<S>, is_checked: bool, runs: Runs) {
     run_on(&cluster, &scenario, &RunOptions::default()).expect("the scenario is valid");
 
     scenario.duration = runs.length;
-    runs.print_operations(|seed| {
-        let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-        let run = run_on(&cluster, &scenario, &options).expect("the scenario is valid");
-        assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
-        run.operations.ok
-    });
+    runs.print_operations(|seed| run_ok(&cluster, &scenario, seed).operations.ok);
+}
+
+fn run_ok<S: 'static>(cluster: &Cluster<S>, scenario: &Scenario, seed: u64) -> RunReport {
+    let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+    let run = run_on(cluster, scenario, &options).expect("the scenario is valid");
+    assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+    run
 }
 
 fn new_turmoil<'a>(seed: u64, length: Duration) -> turmoil::Sim<'a> {

@@ -1,21 +1,28 @@
 //! The key-value store in elara and in turmoil.
 
 use std::cell::Cell;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use elara_tokio::{Cluster, Operation, Value};
-
-use self::on_elara::service::Server;
 use crate::shapes::Shape;
 
 #[path = "."]
-mod on_elara {
+pub mod on_elara {
     use elara_tokio::net::{TcpListener, TcpStream};
     use tokio::spawn;
     use tokio::time::timeout;
 
+    pub mod cluster;
+    pub mod service;
+}
+
+#[path = "."]
+pub mod unchanged {
+    use tokio::net::{TcpListener, TcpStream};
+    use tokio::spawn;
+    use tokio::time::timeout;
+
+    pub mod cluster;
     pub mod service;
 }
 
@@ -27,20 +34,6 @@ mod on_turmoil {
 
     pub mod clients;
     pub mod service;
-}
-
-pub fn cluster(shape: Shape) -> Cluster<Arc<Server>> {
-    let number = |value| if let Value::Int(number) = value { Some(number) } else { None };
-    elara_tokio::service(async move |host| Ok(Server::start(host.index() as u8, shape).await?))
-        .client(&["read", "write"], async move |node, Operation { key, value, .. }| {
-            let key = number(key).expect("a key is a number");
-            let answer = node.service().await.execute(key, number(value)).await;
-            answer.map(|answer| answer.map_or(Value::Nil, Value::Int))
-        })
-        .nodes(usize::from(shape.nodes))
-        .set(format!(r#"workload.clients=[{{"count":{}}}]"#, shape.clients))
-        .set(format!("workload.keys={}", shape.keys))
-        .set(format!("workload.think={}ms", shape.pause.as_millis()))
 }
 
 /// Returns the number of its operations.

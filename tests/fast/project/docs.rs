@@ -376,7 +376,8 @@ fn the_reference_of_workloads_is_up_to_date() {
 }
 
 /// Writes the recorded figures of a file, each line `NAME FIGURE`, into the last cell of the row
-/// with that name. Each row of these tables must have a figure, and each figure a row.
+/// with that name, or into several if `|` separates them. Each row of these tables must have a
+/// figure, and each figure a row.
 fn with_figures(tables: &str, file: &str, format: impl Fn(&str) -> String) -> String {
     let recorded = fs::read_to_string(format!("tests/benchmarks/{file}")).expect("a text");
     let figures = recorded.lines().map(|line| line.split_once(' ').expect("a name and a figure"));
@@ -389,8 +390,9 @@ fn with_figures(tables: &str, file: &str, format: impl Fn(&str) -> String) -> St
             continue;
         };
         let figure = figures.remove(name).unwrap_or_else(|| panic!("{file} lacks {name}"));
-        let (cells, _) = line.trim_end_matches('|').rsplit_once('|').expect("a row has cells");
-        writeln!(page, "{cells}| {} |", format(figure)).expect("a text takes it");
+        let mut bars = line.rmatch_indices('|');
+        let (end, _) = bars.nth(figure.split('|').count()).expect("a row has enough cells");
+        writeln!(page, "{}| {} |", &line[..end], format(figure)).expect("a text takes it");
     }
 
     assert!(figures.is_empty(), "the page has no row for these of {file}: {figures:?}");
@@ -401,17 +403,19 @@ fn with_figures(tables: &str, file: &str, format: impl Fn(&str) -> String) -> St
 fn the_figures_of_performance_are_the_recorded_ones() {
     let path = "docs/performance.md";
     let page = fs::read_to_string(path).expect("the page exists");
-    let (times, instructions) = page.split_at(page.find("## Instructions").expect("a heading"));
+    let (times, rest) = page.split_at(page.find("## Services on tokio").expect("a heading"));
+    let (services, instructions) = rest.split_at(rest.find("## Instructions").expect("a heading"));
 
     let rounded = |figure: &str| match figure.parse().expect("a count") {
         count @ ..10_000_000 => with_thousands_separators(count),
         count => format!("{} million", with_thousands_separators((count + 500_000) / 1_000_000)),
     };
-    let times = with_figures(times, "speed/times.txt", str::to_owned);
-    assert_up_to_date(
-        path,
-        &(times + &with_figures(instructions, "speed/instructions.txt", rounded)),
-    );
+    let parts = [
+        with_figures(times, "speed/times.txt", str::to_owned),
+        with_figures(services, "speed/services.txt", str::to_owned),
+        with_figures(instructions, "speed/instructions.txt", rounded),
+    ];
+    assert_up_to_date(path, &parts.concat());
 
     let text = prose(&page);
     for line in text.lines().filter(|line| !line.starts_with('|')) {
