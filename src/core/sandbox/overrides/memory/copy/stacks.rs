@@ -79,6 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[expect(clippy::large_stack_arrays, reason = "they fill the stacks")]
     fn the_threads_of_a_copy_leave_the_stacks_of_its_parent_alone() {
         let borrowed = black_box([7_u8; 100_000]);
         let is_intact = SharedWords::new(1).unwrap();
