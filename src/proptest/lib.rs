@@ -94,6 +94,9 @@ pub fn cases_of(file: &str) -> Cases {
 
 /// The strategy of [`cases`].
 ///
+/// With `prop_flat_map`, `fork` or `timeout`, proptest blames the last case for a verdict on all
+/// runs.
+///
 /// # Panics
 /// At the end of a test that has passed all its cases, if a sweep with the same runs would not
 /// pass: for example, if no case has reached some [`sometimes`](elara::Cluster::sometimes) of a

@@ -7,6 +7,9 @@
 //!
 //! On Linux with glibc, tokio's own sockets work in a node too. These cost less there, and
 //! dereference to those for the methods that they lack.
+//!
+//! On a node, these types differ from those of tokio in two ways: a `try_` call may succeed before
+//! tokio would have seen the socket's event, and an accepted stream is not taken for readable.
 
 #![expect(clippy::missing_errors_doc, reason = "the errors are those of tokio's functions")]
 

@@ -23,6 +23,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     /// [`net`](crate::net), [`fs`](crate::fs) and [`task`](crate::task). A test needs this to run
     /// on macOS, Windows or musl, where any others would be real. On Linux with glibc, elara checks
     /// the statement, unless the cluster is traced, and so runs on Linux alone.
+    ///
+    /// For `tokio::task::spawn_blocking`, that check ends when a node calls `read_dir`.
     pub const fn portable(mut self) -> Self {
         self.service.is_portable = true;
         self

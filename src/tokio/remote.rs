@@ -47,6 +47,23 @@ pub(crate) struct StoreType {
 ///     .script("producer", async |sim| Ok(push(&sim.host().remote("queue"), 7).await?))
 ///     .expect_ok(1..=3);
 /// ```
+///
+/// # Errors of S3
+///
+/// The S3 client of `object_store` retries by itself, and returns only the last response. The fault
+/// `put-error` imitates it, in the way that its key `how` names:
+///
+/// - `server-error` hits any put that succeeds. The response is a 500, so the client sends the put
+///   again after 100 ms. If the put is conditional, your code sees `AlreadyExists` or
+///   `Precondition`.
+/// - `timeout` hits an unconditional put. The request hangs, so the client sends it again, and the
+///   first one takes effect after that. Your code sees `Ok`, but a later value can be overwritten.
+/// - `conflict` hits a put-if-absent. The response is a 409, and nothing is written. Your code sees
+///   `AlreadyExists`, although the object may be absent.
+///
+/// By default, most seeds inject the first two. S3 returns a 409 only during another write of the
+/// object, so `conflict` happens only if you schedule it. No other call is ever resent, not even a
+/// multipart upload.
 pub struct Remote<T> {
     store: NodeId,
     name: &'static str,

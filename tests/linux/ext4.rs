@@ -5,6 +5,13 @@
 //! from it. That needs root. So `ext4/recorded.txt` keeps the states of one such run, against which
 //! the model is checked everywhere. `UPDATE_EXPECT=1` makes the test on real ext4 write that file.
 //! It is no snapshot, because real ext4 may leave other states in each run.
+//!
+//! As in xfstests, the file system is mounted again after the cut. The model keeps only the synced
+//! and the cached version of a file, so the test excuses the states that this limit explains, but
+//! at most a tenth of all.
+//!
+//! `cargo test --profile quick --test linux ext4::real` runs it on real ext4, and `ext4::recorded`
+//! compares the model with the recorded states.
 
 mod model;
 mod operations;

@@ -3,6 +3,14 @@
 //! A system sees only its [`Context`](elara_base::node::context::Context), not the simulated world
 //! behind it. The rest of elara sees only its [`Description`].
 //!
+//! `raft-kv` stacks three components: `Replicated` executes each client request once, `Raft` agrees
+//! on a log, and `Storage` keeps it on disk. `paxos-kv` replaces only the middle one. A node in
+//! several consensus groups calls each through `Context::part`, which tags its claims with the
+//! group. A system's `ablations.rs` has the naive designs that replace its patterns under
+//! `--without`.
+//!
+//! To add a system, add its module here, and a row to `SYSTEMS`.
+//!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 pub mod components;

@@ -9,6 +9,20 @@
 //! description lists under `promises`, one that the scenario asks for, or a custom one.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
+//!
+//! # Adding a checker
+//!
+//! Copy `log/election_safety.rs` with its tests, and append your `ENTRY` to `CHECKERS` in the
+//! folder's module.
+//!
+//! - `interest` selects the events that the checker receives. Restarts and wipes need
+//!   `Interest::FAULTS`.
+//! - Choose `AppliesTo::EverySystem` only if no correct design can violate the property. Otherwise
+//!   choose `SystemsThatPromiseIt`, and add the name to `invariants` in those systems'
+//!   descriptions.
+//! - `finish` must return *vacuous* if there was nothing to check, so use `Verdict::ok_if`.
+//!
+//! Then run `tests/update`, and `.ci/run simulator` to look for false alarms.
 
 // For the helpers that the tests of other crates share.
 #[cfg(test)]

@@ -3,7 +3,8 @@
 //!
 //! A run is hosts × workload × faults, and a workload knows neither of the others. Scenarios,
 //! `elara check`, `list`, `explain`, the schema and `docs/reference/workloads.md` all read
-//! [`WORKLOADS`]. To add one, write a file like `ids.rs`, and add its row.
+//! [`WORKLOADS`]. To add one, write a file like `ids.rs`, and add its row. Then add its name to
+//! `src/lib.rs`, and an implementation for the tests to `tests/programs/workloads.py`.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 

@@ -3,6 +3,17 @@
 //!
 //! A call without a row, such as one of a newer Linux, fails with `ENOSYS`. Only the native ones
 //! reach the real kernel.
+//!
+//! # Adding a call
+//!
+//! 1. Add a probe to `tests/linux/probes/`, following the rules in `probe.h`. The test compares its
+//!    output with that on Linux.
+//! 2. Write the handler in `calls/`. It must not expose host state, and no argument may cause a
+//!    panic or an unbounded allocation. To wait, return the error of `Call::block`: the handler
+//!    later runs again from the beginning.
+//! 3. Change the call's row in `table/rows.rs` to `emulated(..)`.
+//! 4. Run the probes with `cargo test --profile quick --test linux probes::`, and the fuzzer with
+//!    `ELARA_EFFORT=nightly cargo test --profile quick --test linux fuzzer::`.
 
 mod rows;
 

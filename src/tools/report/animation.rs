@@ -14,6 +14,9 @@
 //! Some terms recur in the panels. A *lesson* is a scenario's hand-written commentary on its run.
 //! An *action* is a click in the playground, such as a fault or a request. A *lane* is the index of
 //! a node or a client in the `Scene`, nodes first.
+//!
+//! To add a view, add a variant of `StateView` in `src/core/base/system/pattern.rs`, a `Painter` in
+//! `animation/`, and a check in `tests/long/exploring/animations.rs`.
 
 mod answers;
 mod beliefs;

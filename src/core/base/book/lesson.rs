@@ -1,5 +1,9 @@
 //! A lesson: hand-written captions for the animation of a scenario, and the choice of what it
 //! draws.
+//!
+//! In a scenario, a step has this form, in which all values are strings:
+//! `{ "events": [{ "on": "n2", "kind": "stopped" }], "caption": "n2 has crashed." }`. Each entry of
+//! `events` matches the next event of the trace that has those fields.
 
 use std::time::Duration;
 

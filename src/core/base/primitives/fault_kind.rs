@@ -1,4 +1,21 @@
 //! The kinds of faults. They are hashed by name, so a new one changes no digest.
+//!
+//! # Adding a kind
+//!
+//! Follow `slow-cpu`: `git grep -E 'SlowCpu|slow-cpu'` shows its code and tests. Add a variant to
+//! `FaultKind`, and one to `MachineFault`, or to `ConcreteFault` if the fault affects the network
+//! or stops nodes. The compiler then asks for most of the code, but not for this:
+//!
+//! 1. Add a `FaultSpec` to `FAULTS` in `src/core/scenario/fault/table.rs`, before `restart`. Tests
+//!    then ask for its documentation.
+//! 2. Faults can overlap, so store the `fault_id` with each change, and undo only that change. Take
+//!    random numbers only from the `stream` argument.
+//! 3. If the fault can miss, call `mark_effective` when it acts, and extend `can_hit`. If it ends
+//!    by itself, call `end_span`. If some hosts cannot have it, reject it as `check_host` does.
+//! 4. Add a `SwarmKind` and a row to `KINDS` for the swarm, or add the name to `NOT_IN_SWARMS`.
+//!    Making it a default, in a description's `survives`, changes the runs of existing seeds.
+//! 5. Add it to the generators in `tests/long/scenario_files/scenario_format.rs` and
+//!    `src/core/simulation/faults/tests.rs`.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -5,6 +5,10 @@
 //! for the property that it needs, so a new kind of host gets the right behaviour everywhere by
 //! stating its profile. That is also why a profile has no default, and why none is based on
 //! another.
+//!
+//! Only real servers have a `Deployment`, on which the code that is particular to them branches.
+//! Beside a service they are the last nodes, and `host_of` gives the profile of each node. A host's
+//! checks, its thread and its recording of real files are in one hook, `System::around_run`.
 
 use std::time::Duration;
 

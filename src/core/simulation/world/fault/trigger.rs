@@ -1,4 +1,7 @@
 //! The events for which a fault can wait.
+//!
+//! To add one, define it here, detect it in `src/core/simulation/faults/trigger.rs`, and parse it
+//! in `src/core/scenario/trigger.rs`.
 
 use elara_base::node::disk::DiskAction;
 use elara_base::primitives::ids::NodeId;
