@@ -226,7 +226,13 @@ fn the_destructor_of_a_thread_local_may_wait_for_the_disk() {
     thread_local!(static SAVES: Saves = const { Saves });
 
     let cluster = scripted(async |_| {
-        spawn_blocking(|| SAVES.with(|_| ())).await?;
+        // The second thread to end joins the first.
+        let barrier = Arc::new(Barrier::new(2));
+        let jobs = [Arc::clone(&barrier), barrier]
+            .map(|barrier| spawn_blocking(move || SAVES.with(|_| barrier.wait())));
+        for job in jobs {
+            job.await?;
+        }
         assert!(std::fs::read("saved").is_err());
         // tokio ends a thread that is idle for ten seconds.
         sleep(11 * SECOND).await;

@@ -19,6 +19,9 @@ use super::seccomp::execute;
 /// The part of its stack that the sleeping thread keeps for itself.
 const KEPT_BYTES: usize = 32 << 10;
 
+/// The smallest stack that leaves room for that, and for the thread-locals at its top.
+pub(super) const STACK_BYTES_MIN: usize = 128 << 10;
+
 /// The size of a set of signals in the kernel.
 const MASK_BYTES: c_long = 8;
 
@@ -39,7 +42,8 @@ struct RestOfStack {
     limit: StackPointer,
 }
 
-// SAFETY: it is the unused end of a thread's stack, which has that thread's guard page.
+// SAFETY: it is the unused end of a thread's stack, which has that thread's guard page. The limit
+// is a little too low, but only corosensei's handler of traps reads it, and we use none.
 unsafe impl Stack for RestOfStack {
     fn base(&self) -> StackPointer {
         self.base
@@ -55,8 +59,8 @@ impl Coroutine {
     /// handler would use this thread's `errno`.
     ///
     /// # Safety
-    /// This thread must be near the top of a stack of this size. `sleep` must use no thread-local,
-    /// and may return only after `code` has.
+    /// This thread must be near the top of a stack of this size, which is at least
+    /// [`STACK_BYTES_MIN`]. `sleep` must use no thread-local, and may return only after `code` has.
     pub unsafe fn lend(&self, code: &mut dyn FnMut(), stack_bytes: usize, sleep: impl FnOnce()) {
         let here = (&raw const stack_bytes).addr();
         let [base, limit] = [KEPT_BYTES, stack_bytes].map(|below| {

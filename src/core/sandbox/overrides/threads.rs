@@ -16,7 +16,7 @@ use std::{mem, ptr};
 
 use libc::{c_int, c_long, c_void, pthread_attr_t, pthread_t, timespec};
 
-use super::coroutine::Coroutine;
+use super::coroutine::{Coroutine, STACK_BYTES_MIN};
 use super::memory::copy::stacks::with_new_stack;
 use super::seccomp::{execute, launch, with_errno};
 use super::{counter, fail_with_errno, length_of_wait, note_stack, posix, refuses, timespec_of};
@@ -30,8 +30,13 @@ const LOCKED_OUT: &str = "waits for a lock that a node's blocking work may hold;
 
 const NO_THREAD: &str = "cannot start a thread for blocking work";
 
+const SMALL_STACK: &str = "needs a stack of 128 KiB for blocking work; raise `RUST_MIN_STACK`";
+
 /// How long a thread waits at a time for another run to release a lock.
 const RETRY_PERIOD: Duration = Duration::from_micros(50);
+
+/// How long a thread of a pool waits at a time for the end of another one, in virtual time.
+const JOIN_PERIOD: Duration = Duration::from_millis(100);
 
 type Start = extern "C" fn(*mut c_void) -> *mut c_void;
 
@@ -69,6 +74,14 @@ overrides! {
         }
     }
 
+    // A thread of tokio's pool joins the one that has ended before it. That one may still wait in a
+    // destructor, and the real call would never let it go on.
+    fn pthread_join(thread: pthread_t, result: *mut *mut c_void) -> c_int {
+        let is_alive = || on_pool_thread(|run| run.threads.borrow().contains(&thread));
+        while is_alive() == Some(true) && sleep_on_pool(JOIN_PERIOD).is_some() {}
+        None
+    }
+
     fn sched_yield() -> c_int {
         sleep_on_pool(Duration::ZERO)
     }
@@ -82,6 +95,7 @@ struct Shared {
     /// The real thread that may run: [`POOL`] or [`RUN`]. The other one waits for this futex.
     running: AtomicU32,
     coroutine: Coroutine,
+    id: Cell<pthread_t>,
     run: *const Run<'static>,
     stack_bytes: usize,
     /// Code that the thread of the run must call before it lets the other one go on.
@@ -140,7 +154,7 @@ impl Shared {
     fn note_end(&self) {
         // SAFETY: the caller of `resume` or `kill` keeps the run alive.
         let run = unsafe { &*self.run };
-        run.threads.set(run.threads.get() - 1);
+        run.threads.borrow_mut().retain(|id| *id != self.id.get());
         self.has_ended.set(true);
     }
 }
@@ -200,9 +214,13 @@ impl Thread {
         let started = in_turn(|run| unsafe {
             let mut stack_bytes = 0;
             libc::pthread_attr_getstacksize(attributes, &raw mut stack_bytes);
+            if stack_bytes < STACK_BYTES_MIN {
+                end_process(SMALL_STACK);
+            }
             let shared = Arc::new(Shared {
                 running: POOL.into(),
                 coroutine: Coroutine::default(),
+                id: Cell::default(),
                 run: ptr::from_ref(run).cast(),
                 stack_bytes,
                 request: Cell::new(None),
@@ -213,7 +231,8 @@ impl Thread {
             let both = Box::into_raw(Box::new((Arc::clone(&shared), launch)));
             match run.turns.suspended(|| libc::pthread_create(id, attributes, main, both.cast())) {
                 0 => {
-                    run.threads.set(run.threads.get() + 1);
+                    shared.id.set(*id);
+                    run.threads.borrow_mut().push(*id);
                     Ok(Self(shared))
                 }
                 error => {
@@ -450,7 +469,7 @@ impl Wait<'_> {
     /// Waits for another thread of the node. `None` if the wait is for a real thread instead: that
     /// must not change the order of the node's threads.
     fn untimed(&self, run: &Run<'_>) -> Option<c_long> {
-        let may_be_for_pool = posix().map_or(run.threads.get() > 0, Posix::has_threads);
+        let may_be_for_pool = posix().map_or(!run.threads.borrow().is_empty(), Posix::has_threads);
         if !run.is_confined() || is_static(self.word.as_ptr()) {
             return None;
         }

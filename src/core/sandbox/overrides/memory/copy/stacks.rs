@@ -62,8 +62,9 @@ pub(in crate::overrides) unsafe fn with_new_stack(
         let access = libc::PROT_READ | libc::PROT_WRITE;
         let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_STACK;
         let guard = libc::mmap(ptr::null_mut(), GUARD_BYTES + bytes, access, flags, -1, 0);
-        assert!(guard != libc::MAP_FAILED, "a copy has room for a stack");
-        libc::mprotect(guard, GUARD_BYTES, libc::PROT_NONE);
+        let is_made =
+            guard != libc::MAP_FAILED && libc::mprotect(guard, GUARD_BYTES, libc::PROT_NONE) == 0;
+        assert!(is_made, "a copy has room for a stack");
         libc::pthread_attr_setstack(&raw mut attributes, guard.byte_add(GUARD_BYTES), bytes);
         Some(attributes)
     }
