@@ -75,6 +75,23 @@ impl<K: Ord + Copy, V> Recent<K, V> {
     }
 }
 
+/// A set of ids in one word, for the summary of an evicted entry. It is exact for ids below 64.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct IdFilter(u64);
+
+impl IdFilter {
+    /// Adds an id.
+    pub const fn insert(&mut self, id: u64) {
+        self.0 |= 1 << (id % 64);
+    }
+
+    /// Whether this id was added, or one that differs from it by a multiple of 64.
+    #[must_use]
+    pub const fn may_contain(self, id: u64) -> bool {
+        self.0 & (1 << (id % 64)) != 0
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

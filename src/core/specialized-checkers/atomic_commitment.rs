@@ -19,7 +19,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest, Moment};
 
 use elara_checkers::checker_set::BuiltInChecker;
-use elara_checkers::recent::Recent;
+use elara_checkers::recent::{IdFilter, Recent};
 use elara_checkers::recovery_phase::stale_before;
 use elara_checkers::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use elara_checkers::run_state::RunState;
@@ -93,8 +93,8 @@ impl TwoPhaseTransaction {
 #[derive(Debug, Default)]
 struct AtomicCommitment {
     transactions: Recent<u64, TwoPhaseTransaction>,
-    /// The decision on each transaction that was evicted.
-    old_decisions: SortedMap<u64, Decision>,
+    /// The decision on each transaction that was evicted, and the participants that have made it.
+    old_decisions: SortedMap<u64, (Decision, IdFilter)>,
     has_decided: bool,
 }
 
@@ -107,7 +107,7 @@ impl AtomicCommitment {
         vote: CommitClaim<CommitVote>,
     ) -> Result<(), Violation> {
         // All participants of an old commit have voted and decided.
-        if self.old_decisions.get(&id) == Some(&Decision::Commit) {
+        if let Some((Decision::Commit, _)) = self.old_decisions.get(&id) {
             if vote.value != CommitVote::No {
                 return Ok(());
             }
@@ -139,7 +139,7 @@ impl AtomicCommitment {
         claim: CommitClaim<Decision>,
     ) -> Result<(), Violation> {
         self.has_decided = true;
-        match self.old_decisions.get(&id) {
+        match self.old_decisions.get(&id).map(|(decision, _)| decision) {
             Some(old) if *old != claim.value => {
                 let message =
                     format!("transaction {id:#018x} is decided {old:?} and {:?}", claim.value);
@@ -207,7 +207,12 @@ impl AtomicCommitment {
         self.transactions.iter().find_map(|(&id, transaction)| {
             let undecided = transaction.votes.iter().find(|(participant, vote)| {
                 let coordinator = transaction.coordinator.unwrap_or(vote.node);
-                is_overdue(vote, coordinator) && !transaction.decisions.contains_key(participant)
+                is_overdue(vote, coordinator)
+                    && !transaction.decisions.contains_key(participant)
+                    && !self
+                        .old_decisions
+                        .get(&id)
+                        .is_some_and(|(_, old)| old.may_contain(**participant))
             });
             let (participant, _) = undecided?;
 
@@ -238,7 +243,9 @@ impl BuiltInChecker for AtomicCommitment {
         let Some((node, &Claim::Agreement(claim))) = event.claim() else { return Ok(()) };
         self.transactions.make_room(|id, transaction| {
             let Some(decision) = transaction.settled_decision() else { return false };
-            self.old_decisions.insert(id, decision);
+            let (_, deciders) =
+                self.old_decisions.entry(id).or_insert((decision, IdFilter::default()));
+            transaction.decisions.keys().for_each(|participant| deciders.insert(*participant));
             true
         });
 

@@ -33,8 +33,8 @@ struct KnownVersion {
 pub(super) struct Causality {
     versions: SortedMap<Version, KnownVersion>,
     count: u64,
-    /// Whether a context has a version that was not claimed before the context's own.
-    is_unordered: bool,
+    /// The objects in which a context has a version that was not claimed before the context's own.
+    unordered: SortedSet<u64>,
 }
 
 impl Causality {
@@ -63,14 +63,16 @@ impl Causality {
             context.push(older);
         }
 
-        let is_ordered = older_number < *number;
-        self.is_unordered |= !is_ordered;
+        if older_number >= *number {
+            self.unordered.insert(object);
+        }
     }
 
     /// Searches for `older` in the context of `newer`, transitively.
     pub fn ancestry(&self, (object, newer): Version, older: VersionId) -> Ancestry {
         // The versions up to `older` cannot have known it, so the search need not go further back.
-        let horizon = if self.is_unordered { 0 } else { self.number_of((object, older)) };
+        let horizon =
+            if self.unordered.contains(&object) { 0 } else { self.number_of((object, older)) };
         let mut visited = SortedSet::from([newer]);
         let mut stack = vec![newer];
         let mut result = Ancestry::NotAncestor;

@@ -316,13 +316,13 @@ impl EventLog {
         has_retention: bool,
         answer: &Event,
     ) -> Result<(), Violation> {
-        let is_skipped = |(offset, event): &(&i64, &StoredEvent)| {
-            event.known_since < invoked_at && (!has_retention || self.unpolled.contains(offset))
+        let was_known = |offset: &&i64| self.events[*offset].known_since < invoked_at;
+        let skipped = if has_retention {
+            self.unpolled.range(passed_over).find(was_known)
+        } else {
+            self.events.range(passed_over).map(|(offset, _)| offset).find(was_known)
         };
-        match self.events.range(passed_over).find(is_skipped) {
-            Some((&offset, _)) => Err(self.skipped(offset, answer)),
-            None => Ok(()),
-        }
+        skipped.map_or(Ok(()), |&offset| Err(self.skipped(offset, answer)))
     }
 
     /// Checks an empty answer to a poll of this log alone: no event from offset `from` on may be
