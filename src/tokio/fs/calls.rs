@@ -100,9 +100,12 @@ fn check_rename(
     require(moves_directory || is_exchange || !to.has_slash, ErrorKind::NotADirectory)?;
 
     // A directory can neither move into itself nor replace one of its ancestors.
-    require(!to.path.starts_with(&format!("{}/", from.path)), ErrorKind::InvalidInput)?;
+    let is_below = |inner: &ResolvedPath, outer: &ResolvedPath| {
+        inner.path.strip_prefix(&outer.path).is_some_and(|rest| rest.starts_with('/'))
+    };
+    require(!is_below(to, from), ErrorKind::InvalidInput)?;
     let error = if is_exchange { ErrorKind::InvalidInput } else { ErrorKind::DirectoryNotEmpty };
-    require(!from.path.starts_with(&format!("{}/", to.path)), error)?;
+    require(!is_below(from, to), error)?;
 
     if to.is_directory() && !is_exchange && from.path != to.path {
         require(moves_directory, ErrorKind::IsADirectory)?;

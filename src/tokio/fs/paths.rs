@@ -100,10 +100,14 @@ impl PathArgument {
             install_temporary_folders(disk, &self.path);
         }
 
-        let mut found = disk.metadata(DiskTarget::Path(&path)).ok();
         let mut end = End::Root;
         for name in names {
-            require(found.ok_or(DiskError::NotFound)?.is_directory, ErrorKind::NotADirectory)?;
+            // The start is a directory.
+            if end != End::Root {
+                let found =
+                    disk.metadata(DiskTarget::Path(&path)).ok().ok_or(DiskError::NotFound)?;
+                require(found.is_directory, ErrorKind::NotADirectory)?;
+            }
             require(name.len() <= NAME_BYTES_MAX, ErrorKind::InvalidFilename)?;
             (path, end) = match name {
                 b"." => (path, End::Dot),
@@ -114,9 +118,9 @@ impl PathArgument {
                 b".." => (parent_of(&path).to_owned(), End::DotDot),
                 _ => (join(&path, &escape(name)), End::Name),
             };
-            found = disk.metadata(DiskTarget::Path(&path)).ok();
         }
 
+        let found = disk.metadata(DiskTarget::Path(&path)).ok();
         let has_slash = end == End::Name && bytes.last().copied().is_some_and(is_separator);
         Ok(ResolvedPath { path, found, end, has_slash })
     }

@@ -77,7 +77,9 @@ impl Attributes {
     /// after its length.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = self.mode.to_le_bytes().to_vec();
+        // This is enough unless there are strings.
+        let mut bytes = Vec::with_capacity(64);
+        bytes.extend_from_slice(&self.mode.to_le_bytes());
         for time in [self.accessed, self.modified, self.changed, self.created] {
             bytes.extend_from_slice(&time.as_secs().to_le_bytes());
             bytes.extend_from_slice(&time.subsec_nanos().to_le_bytes());
@@ -125,7 +127,7 @@ fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
 /// The path of a name in a directory of the disk.
 #[must_use]
 pub fn join(directory: &str, name: &str) -> String {
-    if directory.is_empty() { name.to_owned() } else { format!("{directory}/{name}") }
+    if directory.is_empty() { name.to_owned() } else { [directory, "/", name].concat() }
 }
 
 /// The name of the marker in [`REMOVED`] that hides a real file from a program, as in overlayfs:
@@ -139,7 +141,7 @@ pub fn whiteout(real_path: &[u8]) -> String {
 /// invalid UTF-8 become `%XX`.
 #[must_use]
 pub fn escape(name: &[u8]) -> String {
-    let mut text = String::new();
+    let mut text = String::with_capacity(name.len());
     for chunk in name.utf8_chunks() {
         for character in chunk.valid().chars() {
             if character == '%' || character.is_ascii_control() {
