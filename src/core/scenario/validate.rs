@@ -11,7 +11,7 @@ impl Scenario {
     /// Checks a scenario that was made in code as strictly as a file. Each run does this first.
     ///
     /// # Errors
-    /// The problem that [`parse`](Self::parse) finds in the text of [`to_json`](Self::to_json), or
+    /// The problem that a parser would find in the text of [`to_json`](Self::to_json), or
     /// a value that this text cannot express.
     pub fn validate(&self) -> Result<(), ScenarioError> {
         let error = |path, problem, hint| {
