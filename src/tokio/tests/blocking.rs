@@ -179,7 +179,7 @@ fn block_on_within_block_in_place_is_told_its_remedy() {
     expect_failure(&cluster, &["call `block_on` in `spawn_blocking`"]);
 }
 
-/// What three overlapping jobs see of their threads, before and after a wait.
+/// The thread-local values and thread ids of three concurrent jobs, and then those of the caller.
 async fn threads_of_jobs() -> Vec<[String; 2]> {
     thread_local!(static NAME: Cell<&str> = const { Cell::new("unset") });
 
@@ -187,7 +187,8 @@ async fn threads_of_jobs() -> Vec<[String; 2]> {
     let jobs = ["a", "b", "c"].map(|name| {
         let barrier = Arc::clone(&barrier);
         spawn_blocking(move || {
-            let (id, first) = (thread::current().id(), NAME.replace(name));
+            let id = thread::current().id();
+            let first = NAME.replace(name);
             barrier.wait();
             let is_same = thread::current().id() == id;
             [format!("{first} {} {is_same}", NAME.replace(first)), format!("{id:?}")]

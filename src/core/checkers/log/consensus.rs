@@ -54,7 +54,8 @@ impl Instance {
     /// The chosen value, if all proposers have learned it.
     fn settled_value(&self) -> Option<u64> {
         let is_settled = self.proposers.keys().all(|node| self.learned.contains_key(node));
-        self.chosen.filter(|_| is_settled).map(|chosen| chosen.value)
+        let chosen = self.chosen?;
+        is_settled.then_some(chosen.value)
     }
 
     fn proposals(&self, id: u64) -> impl Iterator<Item = Evidence> {

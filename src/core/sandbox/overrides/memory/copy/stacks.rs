@@ -52,7 +52,8 @@ pub(in crate::overrides) unsafe fn with_new_stack(
         libc::pthread_attr_init(&raw mut attributes);
         attributes = given.as_ref().copied().unwrap_or(attributes);
 
-        let (mut start, mut bytes) = (ptr::null_mut(), 0);
+        let mut start = ptr::null_mut();
+        let mut bytes = 0;
         libc::pthread_attr_getstack(&raw const attributes, &raw mut start, &raw mut bytes);
         if !start.is_null() && start.addr().wrapping_add(bytes) != 0 {
             return None;

@@ -172,7 +172,8 @@ proptest! {
         let paths = ["a", "b", "c", "a/b", "b/c"];
         let mut tree = FileTree::default();
         for (step, one, other) in steps {
-            let (path, other) = (paths[one], paths[other]);
+            let path = paths[one];
+            let other = paths[other];
             let file = tree.locate(other).ok().and_then(|location| tree.look_up(location));
             match (step, tree.locate_unused(path), file.filter(|it| !tree.is_directory(*it))) {
                 (0, Ok(location), _) => _ = tree.create_file(location),
