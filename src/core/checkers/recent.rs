@@ -75,20 +75,28 @@ impl<K: Ord + Copy, V> Recent<K, V> {
     }
 }
 
-/// A set of ids in one word, for the summary of an evicted entry. It is exact for ids below 64.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct IdFilter(u64);
+/// A set of ids, for the summary of an evicted entry. Ids below 64 need no allocation.
+#[derive(Debug, Default)]
+pub struct IdSet {
+    /// One bit for each id below 64.
+    small: u64,
+    large: Box<[u64]>,
+}
 
-impl IdFilter {
+impl IdSet {
     /// Adds an id.
-    pub const fn insert(&mut self, id: u64) {
-        self.0 |= 1 << (id % 64);
+    pub fn insert(&mut self, id: u64) {
+        if id < 64 {
+            self.small |= 1 << id;
+        } else if !self.contains(id) {
+            self.large = self.large.iter().copied().chain([id]).collect();
+        }
     }
 
-    /// Whether this id was added, or one that differs from it by a multiple of 64.
+    /// Whether this id was added.
     #[must_use]
-    pub const fn may_contain(self, id: u64) -> bool {
-        self.0 & (1 << (id % 64)) != 0
+    pub fn contains(&self, id: u64) -> bool {
+        if id < 64 { self.small & (1 << id) != 0 } else { self.large.contains(&id) }
     }
 }
 

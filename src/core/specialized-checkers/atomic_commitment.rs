@@ -19,7 +19,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest, Moment};
 
 use elara_checkers::checker_set::BuiltInChecker;
-use elara_checkers::recent::{IdFilter, Recent};
+use elara_checkers::recent::{IdSet, Recent};
 use elara_checkers::recovery_phase::stale_before;
 use elara_checkers::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use elara_checkers::run_state::RunState;
@@ -94,7 +94,7 @@ impl TwoPhaseTransaction {
 struct AtomicCommitment {
     transactions: Recent<u64, TwoPhaseTransaction>,
     /// The decision on each transaction that was evicted, and the participants that have made it.
-    old_decisions: SortedMap<u64, (Decision, IdFilter)>,
+    old_decisions: SortedMap<u64, (Decision, IdSet)>,
     has_decided: bool,
 }
 
@@ -212,7 +212,7 @@ impl AtomicCommitment {
                     && !self
                         .old_decisions
                         .get(&id)
-                        .is_some_and(|(_, old)| old.may_contain(**participant))
+                        .is_some_and(|(_, old)| old.contains(**participant))
             });
             let (participant, _) = undecided?;
 
@@ -244,7 +244,7 @@ impl BuiltInChecker for AtomicCommitment {
         self.transactions.make_room(|id, transaction| {
             let Some(decision) = transaction.settled_decision() else { return false };
             let (_, deciders) =
-                self.old_decisions.entry(id).or_insert((decision, IdFilter::default()));
+                self.old_decisions.entry(id).or_insert_with(|| (decision, IdSet::default()));
             transaction.decisions.keys().for_each(|participant| deciders.insert(*participant));
             true
         });
@@ -420,6 +420,25 @@ mod tests {
         let no =
             committed().began(8, 1).votes(8, 1, No).at(100).recovery_phase().at(200).limit_passes();
         assert_ok(&check(&no));
+    }
+
+    #[test]
+    fn old_transactions_are_checked_like_recent_ones() {
+        let start = Script::new().start(0).start(1).start(65).start(129);
+        let start = start.decides(1, 1, Abort).decides(1, 129, Abort).decides(2, 0, Commit);
+        let last = elara_checkers::recent::CAPACITY as u64 + 10;
+        let script = (3..=last).fold(start, |script, id| script.decides(id, 0, Abort));
+
+        assert_violation(&check(&script.clone().decides(1, 0, Commit)), "decided Abort and Commit");
+        assert_violation(&check(&script.clone().votes(2, 1, No)), "which is committed");
+
+        // A vote may arrive after the abort. Only a participant that has not decided is in doubt.
+        let late_vote = |participant| {
+            check(&script.clone().votes(1, participant, Yes).recovery_phase().limit_passes())
+        };
+        assert_ok(&late_vote(1));
+        assert_ok(&late_vote(129));
+        assert_violation(&late_vote(65), "participant 65 never decides");
     }
 
     #[test]

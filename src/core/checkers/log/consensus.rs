@@ -19,7 +19,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
-use crate::recent::{IdFilter, Recent};
+use crate::recent::{IdSet, Recent};
 use crate::recovery_phase::stale_before;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
@@ -83,7 +83,7 @@ impl LearnedValue {
 struct Consensus {
     instances: Recent<u64, Instance>,
     /// The chosen value of each instance that was evicted, and the nodes that have learned it.
-    old_values: SortedMap<u64, (u64, IdFilter)>,
+    old_values: SortedMap<u64, (u64, IdSet)>,
     /// The last instance that each node's installed snapshot includes: the node need not learn the
     /// values up to it.
     caught_up: SortedMap<NodeId, u64>,
@@ -150,7 +150,7 @@ impl Consensus {
 
                 let is_in_snapshot = self.caught_up.get(&node).is_some_and(|&last| last >= id);
                 let old = self.old_values.get(&id);
-                let had_learned = old.is_some_and(|(_, nodes)| nodes.may_contain(node.0.into()));
+                let had_learned = old.is_some_and(|(_, nodes)| nodes.contains(node.0.into()));
                 if is_in_snapshot || had_learned || instance.learned.contains_key(&node) {
                     continue;
                 }
@@ -176,7 +176,8 @@ impl BuiltInChecker for Consensus {
         self.group = event.group;
         self.instances.make_room(|id, instance| {
             let Some(value) = instance.settled_value() else { return false };
-            let (_, learners) = self.old_values.entry(id).or_insert((value, IdFilter::default()));
+            let (_, learners) =
+                self.old_values.entry(id).or_insert_with(|| (value, IdSet::default()));
             instance.learned.keys().for_each(|node| learners.insert(node.0.into()));
             true
         });
@@ -375,11 +376,12 @@ mod tests {
         assert_violation(&check(1, 2), "two values are chosen for instance 1");
         assert_violation(&check(last + 1, 1), "no node has proposed it");
 
-        let again = many(Script::new().start(0).start(1));
+        let again = many(Script::new().start(0).start(1).start(64));
         let propose =
             |node| again.clone().claim(node, proposed(1, 1)).recovery_phase().limit_passes();
         assert_ok(&propose(0).check("consensus"));
         assert_violation(&propose(1).check("consensus"), "node#1 never learns");
+        assert_violation(&propose(64).check("consensus"), "node#64 never learns");
 
         let waiting = many(Script::new().start(0).start(1).claim(1, proposed(1, 9)));
         let verdict = waiting.recovery_phase().limit_passes().check("consensus");
