@@ -191,6 +191,8 @@ impl Process {
                 wait.deadline.get_or_init(|| now + timeout);
             }
             pool.suspended.push((thread, wait));
+        } else {
+            self.pool().wake(thread.join_address(), usize::MAX);
         }
     }
 

@@ -35,9 +35,6 @@ const SMALL_STACK: &str = "needs a stack of 128 KiB for blocking work; raise `RU
 /// How long a thread waits at a time for another run to release a lock.
 const RETRY_PERIOD: Duration = Duration::from_micros(50);
 
-/// How long a thread of a pool waits at a time for the end of another one, in virtual time.
-const JOIN_PERIOD: Duration = Duration::from_millis(100);
-
 type Start = extern "C" fn(*mut c_void) -> *mut c_void;
 
 thread_local! {
@@ -78,7 +75,11 @@ overrides! {
     // destructor, and the real call would never let it go on.
     fn pthread_join(thread: pthread_t, result: *mut *mut c_void) -> c_int {
         let is_alive = || on_pool_thread(|run| run.threads.borrow().contains(&thread));
-        while is_alive() == Some(true) && sleep_on_pool(JOIN_PERIOD).is_some() {}
+        while is_alive() == Some(true)
+            && let Some(posix) = posix()
+        {
+            posix.wait(Some(thread as usize), None);
+        }
         None
     }
 
@@ -265,6 +266,12 @@ impl Thread {
             self.kill();
         }
         !shared.has_ended.get()
+    }
+
+    /// The address for which a join waits, as for a futex. The pool wakes it when the thread ends.
+    #[must_use]
+    pub fn join_address(&self) -> usize {
+        self.0.id.get() as usize
     }
 
     /// Ends the thread where it is suspended, as the end of a process does. Its memory leaks.
