@@ -423,25 +423,6 @@ mod tests {
     }
 
     #[test]
-    fn old_transactions_are_checked_like_recent_ones() {
-        let start = Script::new().start(0).start(1).start(65).start(129);
-        let start = start.decides(1, 1, Abort).decides(1, 129, Abort).decides(2, 0, Commit);
-        let last = elara_checkers::recent::CAPACITY as u64 + 10;
-        let script = (3..=last).fold(start, |script, id| script.decides(id, 0, Abort));
-
-        assert_violation(&check(&script.clone().decides(1, 0, Commit)), "decided Abort and Commit");
-        assert_violation(&check(&script.clone().votes(2, 1, No)), "which is committed");
-
-        // A vote may arrive after the abort. Only a participant that has not decided is in doubt.
-        let late_vote = |participant| {
-            check(&script.clone().votes(1, participant, Yes).recovery_phase().limit_passes())
-        };
-        assert_ok(&late_vote(1));
-        assert_ok(&late_vote(129));
-        assert_violation(&late_vote(65), "participant 65 never decides");
-    }
-
-    #[test]
     fn without_decisions_there_is_nothing_to_check() {
         assert_unknown(&check(&prepared()), "no node ever decided");
         assert_unknown(&check(&Script::new()), "no node ever decided");

@@ -89,6 +89,25 @@ fn an_old_transaction_keeps_its_decision_and_its_waiting_participants() {
 }
 
 #[test]
+fn a_late_vote_on_an_old_abort_is_in_doubt_unless_that_participant_has_decided() {
+    let aborts = |transaction, participant| Agreement::Decided {
+        transaction,
+        participant,
+        decision: Decision::Abort,
+    };
+    let script = Script::new().start(0).claim(0, aborts(1, 1)).claim(0, aborts(1, 129));
+    let script = many(script, |id| aborts(id, 0));
+    let late_vote = |participant| {
+        let voted = Agreement::Voted { transaction: 1, participant, vote: CommitVote::Yes };
+        script.clone().claim(0, voted).recovery_phase().limit_passes().check("atomic-commitment")
+    };
+
+    assert_ok(&late_vote(1));
+    assert_ok(&late_vote(129));
+    assert_violation(&late_vote(65), "participant 65 never decides");
+}
+
+#[test]
 fn a_watcher_that_needs_forgotten_changes_makes_the_verdict_unknown() {
     let watches = |watcher, from| Delivery::Watches { watcher, object: 7, from };
     let notified = |watcher, revision| Delivery::Notified { watcher, object: 7, revision };
