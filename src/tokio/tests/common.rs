@@ -20,6 +20,7 @@ pub fn service<S: 'static>(
 }
 
 /// Starts a service, cuts its power, and starts it again.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub fn restarted<T: 'static>(
     start: impl AsyncFn() -> Result<T> + Send + Sync + 'static,
 ) -> Cluster<T> {
