@@ -58,7 +58,7 @@ use elara_run::systems::System;
 use elara_scenario::ScenarioError;
 
 // For the tests, which call these without the command line.
-use crate::arguments::{Arguments, Command};
+use crate::arguments::{Arguments, ColorChoice, Command};
 use crate::program::Program;
 use crate::shard::ShardChoice;
 use crate::shipped::Shipped;
@@ -99,20 +99,30 @@ pub fn main_with_scenarios(
     }
 
     let shipped = Shipped { texts: scenarios, systems: descriptions, clusters: systems };
+    let program = |shipped, color, trust, is_playground| Program {
+        name: COMMAND_LINE.get_or_init(program::invocation),
+        systems,
+        shipped,
+        server_files,
+        terminal: Terminal::new(color),
+        trust: Trust::new(trust, systems),
+        records: files::Records::default(),
+        is_playground,
+    };
+
+    // In WebAssembly, this program only answers one request of the playground. This return keeps
+    // the commands, their parser and the pages out of the file that the site's visitors load.
+    if cfg!(target_family = "wasm") {
+        let program = program(shipped, ColorChoice::Never, false, true);
+        let answered = playground::answer_request(&program);
+        return ExitCode::from(answered.unwrap_or_else(|error| report(&error, &program)) as u8);
+    }
+
     let exit = match parse(program::command(name, &shipped), std::env::args_os()) {
         Ok(Arguments { command: None, .. }) => print_help(program::command(name, &shipped)),
         Ok(Arguments { command: Some(command), color, trust }) => {
-            let program = Program {
-                name: COMMAND_LINE.get_or_init(program::invocation),
-                systems,
-                shipped,
-                server_files,
-                terminal: Terminal::new(color),
-                trust: Trust::new(trust, systems),
-                records: files::Records::default(),
-                is_playground: matches!(command, Command::Playground(_)),
-            };
-            execute_and_report(command, &program)
+            let is_playground = matches!(command, Command::Playground(_));
+            execute_and_report(command, &program(shipped, color, trust, is_playground))
         }
         Err(exit) => exit,
     };
@@ -133,11 +143,14 @@ fn execute_and_report(mut command: Command, program: &Program<'_>) -> Exit {
             }
             exit
         }
-        Err(failure) => {
-            program.terminal.print_failure(&failure, program.name);
-            failure.exit()
-        }
+        Err(failure) => report(&failure, program),
     }
+}
+
+/// Prints an error, and returns its exit code.
+fn report(failure: &Failure, program: &Program<'_>) -> Exit {
+    program.terminal.print_failure(failure, program.name);
+    failure.exit()
 }
 
 /// The error of a command.
@@ -200,20 +213,13 @@ fn print_help(mut command: clap::Command) -> Exit {
 fn execute(command: Command, program: &Program<'_>) -> Result<Exit, Failure> {
     // In somebody else's folder, `*` could expand to a file that is named like `--trust`.
     trust::reject_options_from_globs()?;
-    // Only the playground runs in WebAssembly, and it has neither files nor shards.
-    if !cfg!(target_family = "wasm") {
-        outputs::check(&command)?;
-        if let Some(notice) = command.shard().map_or(Ok(None), ShardChoice::notice)? {
-            program.terminal.notice(&notice);
-        }
+    outputs::check(&command)?;
+    if let Some(notice) = command.shard().map_or(Ok(None), ShardChoice::notice)? {
+        program.terminal.notice(&notice);
     }
 
     match command {
         Command::Playground(arguments) => playground::playground(&arguments, program),
-        // This arm keeps the other commands out of the WebAssembly that the site's visitors load.
-        _ if cfg!(target_family = "wasm") => {
-            Err(Failure::Other("in WebAssembly, this program only answers the playground".into()))
-        }
         Command::Run(arguments) => run::run(&arguments, program),
         Command::Replay(arguments) => run::replay(&arguments, program),
         Command::Sweep(arguments) => sweep::sweep(&arguments, program),

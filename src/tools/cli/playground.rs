@@ -50,8 +50,7 @@ pub struct PlaygroundArguments {
 /// request of that page instead, and with `--wasm` it prints a page that needs no server.
 pub fn playground(arguments: &PlaygroundArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     if arguments.worker {
-        request::serve_as_worker(program).map_err(|error| Failure::Other(error.to_string()))?;
-        return Ok(Exit::AsExpected);
+        return answer_request(program);
     }
 
     let mut catalog = Catalog::new(arguments.scenario.as_deref(), program)?;
@@ -64,5 +63,11 @@ pub fn playground(arguments: &PlaygroundArguments, program: &Program<'_>) -> Res
         #[cfg(not(target_family = "wasm"))]
         server::serve(playground::render(&catalog, None), arguments.port, &program.terminal)?;
     }
+    Ok(Exit::AsExpected)
+}
+
+/// Answers one request of the page, from standard input.
+pub fn answer_request(program: &Program<'_>) -> Result<Exit, Failure> {
+    request::serve_as_worker(program).map_err(|error| Failure::Other(error.to_string()))?;
     Ok(Exit::AsExpected)
 }

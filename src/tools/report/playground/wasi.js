@@ -23,16 +23,15 @@ class Exit extends Error {
  * Runs a command line to its end.
  *
  * @param {WebAssembly.Module} program
- * @param {string[]} args its arguments, without its name
  * @param {string} input its standard input
  * @returns {{ exit: number, out: string, err: string }} how it ended, and what it printed. The exit
  *   is -1 if it broke down: nobody can catch a panic in WebAssembly.
  */
-export function run(program, args, input) {
+export function run(program, input) {
   const [out, err] = [stream(), stream()];
   /** @type {{ memory?: WebAssembly.Memory }} */
   const machine = {};
-  const known = calls(machine, ["elara", ...args], [stream(encode(input)), out, err]);
+  const known = calls(machine, ["elara"], [stream(encode(input)), out, err]);
   /** @type {WebAssembly.ModuleImports} */
   const imports = {};
   for (const { name } of WebAssembly.Module.imports(program))

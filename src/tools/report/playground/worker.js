@@ -2,5 +2,4 @@
 
 import { run } from "./wasi.js";
 
-onmessage = ({ data: { program, input } }) =>
-  postMessage(run(program, ["playground", "--worker"], input));
+onmessage = ({ data: { program, input } }) => postMessage(run(program, input));
