@@ -20,7 +20,7 @@ class Exit extends Error {
 }
 
 /**
- * Runs a command line to its end.
+ * Runs the program to its end.
  *
  * @param {WebAssembly.Module} program
  * @param {string} input its standard input
